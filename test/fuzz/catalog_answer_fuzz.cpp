@@ -48,7 +48,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     catalog_store store;
     for (int round = 0; round < 6; ++round) {
         const auto missing = resolve_text(store, 1, "key", *text).missing;
-        // Only a name may be read again: see catalog_store::note_absence().
+        // Only the lookup of a name may be requested while it is already cached: see
+        // catalog_store::note_absence().
         for (const auto& key : missing)
             pgtorii::fuzz::require(key.kind < entry_kind::converted_name || !store.peek(key));
         for (const auto& key : std::span{missing}.first(std::min<std::size_t>(missing.size(), 8)))

@@ -63,15 +63,15 @@ void check_request(const unit& found, bytes rest, const config::settings& limits
     require(found.is_whole == (found.has_end || last == 'H'));
 }
 
-event_log play(bytes all, const std::vector<bytes>& pieces, const config::settings& limits,
-               bool segments_fail)
+event_log split_into_requests(bytes all, const std::vector<bytes>& pieces,
+                              const config::settings& limits, bool segments_fail)
 {
     event_log seen;
     client_stream stream;
     auto piece = pieces.begin();
     std::size_t begin = 0;
     std::size_t end = 0;
-    std::size_t drop_end = 0;  // of the message that is being dropped
+    std::size_t drop_end = 0;  // where the message that is being dropped ends
     bool is_in_request = false;
     for (;;) {
         const auto present = all.subspan(begin, end - begin);
@@ -207,8 +207,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
 
     if (options & option_long_stream) all.resize(all.size() + core::buffered_bytes_max(limits));
     const bool segments_fail = (options & option_segments_fail) != 0;
-    auto at_once = play(all, {all}, limits, segments_fail);
-    auto in_pieces = play(all, pieces_of(all, data[0]), limits, segments_fail);
+    auto at_once = split_into_requests(all, {all}, limits, segments_fail);
+    auto in_pieces = split_into_requests(all, pieces_of(all, data[0]), limits, segments_fail);
     if (at_once.is_truncated || in_pieces.is_truncated) {
         const auto common = std::min(at_once.events.size(), in_pieces.events.size());
         at_once.events.resize(common);

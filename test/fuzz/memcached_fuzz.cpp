@@ -72,7 +72,7 @@ void check_value(std::string_view value, std::uint8_t seed)
 
 /// Checks that a signed result opens only unaltered, and with the same name, key, versions and
 /// secret.
-void check_seal(std::string_view text, std::uint8_t seed)
+void check_signed_round_trip(std::string_view text, std::uint8_t seed)
 {
     const std::vector<std::string> versions{"1", "2"};
     const auto cut = text.size() * seed / 256;
@@ -92,7 +92,7 @@ void check_seal(std::string_view text, std::uint8_t seed)
 }
 
 /// Checks that even with a valid signature, only the output of seal() is accepted.
-void check_signed(std::string_view body)
+void check_arbitrary_signed_body(std::string_view body)
 {
     const std::string_view secret = "secret";
     const auto text = fmt::format("name{}{}", '\0', body);
@@ -112,7 +112,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const std::string_view text{reinterpret_cast<const char*>(data) + 1, size - 1};
     check_answers(text, data[0]);
     check_value(text, data[0]);
-    check_seal(text, data[0]);
-    check_signed(text);
+    check_signed_round_trip(text, data[0]);
+    check_arbitrary_signed_body(text);
     return 0;
 }

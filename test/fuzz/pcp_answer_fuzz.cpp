@@ -19,7 +19,7 @@ void require(bool holds)
     if (!holds) __builtin_trap();
 }
 
-bool is_safe(std::string_view shown)
+bool is_safe_for_terminal(std::string_view shown)
 {
     return shown.find_first_of(std::string_view{"\x1b\r\b\0", 4}) == shown.npos;
 }
@@ -44,7 +44,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                                      31};
     exchange.take(login);
     const auto state = exchange.take(answer);
-    require(is_safe(exchange.failure()) && is_safe(exchange.take_trace()));
+    require(is_safe_for_terminal(exchange.failure()) &&
+            is_safe_for_terminal(exchange.take_trace()));
     if (state != conversation::state::done) return 0;
     std::ostringstream out;
     try {
@@ -52,6 +53,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     } catch (const refused&) {
         return 0;
     }
-    require(is_safe(out.str()));
+    require(is_safe_for_terminal(out.str()));
     return 0;
 }

@@ -32,7 +32,7 @@ inline std::vector<std::byte> copy_of(bytes some)
 inline std::vector<bytes> pieces_of(bytes all, std::uint8_t seed)
 {
     std::minstd_rand random{seed + 1U};
-    // A long stream has some hundred pieces at most.
+    // The pieces grow with the stream, so that there are only a few hundred.
     const std::size_t size_max = std::max<std::size_t>(1 + seed % 64, all.size() / 128);
     std::vector<bytes> pieces;
     while (!all.empty()) {

@@ -110,16 +110,17 @@ public:
     /// Returns false if the reply closes the server connection.
     bool take(char type, bytes body)
     {
-        send_some();
+        send_until_next_wait();
         const auto matched = ledger_.on_message(type, body);
-        // A session passes only the part of a body that has arrived.
+        // A session passes only the part of a body that has arrived, so the match must be the same
+        // without the body.
         const auto other =
             bodiless_ledger_.on_message(type, type == 'Z' || type == 'E' ? body : bytes{});
         require(other.what == matched.what);
         if (matched.what == verdict::misfit) return false;
         require(other.tag == matched.tag && other.completes == matched.completes &&
                 other.skipped == matched.skipped);
-        check_owner(type, matched);
+        check_matched_message(type, matched);
         if (matched.completes) require(pending_.erase(matched.tag) == 1);
         if (matched.skipped != 0) {
             require(ledger_.skipped().size() == matched.skipped);
@@ -139,12 +140,12 @@ public:
     }
 
 private:
-    /// In the order of expected_kind, with the replies that each may get.
+    /// A script letter for each expected_kind, in its order, and the reply types that each may get.
     static constexpr std::string_view letters = "QPBTDECSFqpbtdecsf";
     static constexpr std::string_view replies[] = {"TDCGHIdcZ", "1", "2", "tTn", "Tn",
                                                    "DCGHIdcs",  "3", "Z", "VZ"};
 
-    void send_some()
+    void send_until_next_wait()
     {
         while (!script_.empty()) {
             const char letter = script_.front();
@@ -165,7 +166,7 @@ private:
         }
     }
 
-    void check_owner(char type, const step& matched) const
+    void check_matched_message(char type, const step& matched) const
     {
         const bool is_asynchronous = type == 'N' || type == 'A' || type == 'S' || matched.is_fatal;
         if (pending_.empty()) return require(is_asynchronous && matched.what == verdict::forward);
@@ -183,7 +184,7 @@ private:
     std::uint32_t tag_ = 0;
 };
 
-auto probed(const std::vector<bytes>& pieces)
+auto probe_result_for(const std::vector<bytes>& pieces)
 {
     ha::probe probe{{.user = "user", .database = "postgres", .password = "secret"}};
     for (const auto piece : pieces) probe.on_bytes(piece);
@@ -206,7 +207,8 @@ auto probed(const std::vector<bytes>& pieces)
                       facts.synchronous_names};
 }
 
-/// The cache keeps all rows of an answer that came whole and without an error, and nothing else.
+/// Checks that the query cache keeps all rows of an answer that came whole and without an error,
+/// and nothing else.
 void check_recording(const std::vector<reply>& replies, std::uint8_t seed)
 {
     message_buffer answer;
@@ -245,11 +247,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto& replies = found.first;
     for (const auto& [type, body] : replies) check_message(type, body);
 
-    ledger_check link{script};
+    ledger_check reply_checker{script};
     for (const auto& [type, body] : replies) {
-        if (!link.take(type, body)) break;
+        if (!reply_checker.take(type, body)) break;
     }
     check_recording(replies, data[0]);
-    require(probed(pieces) == probed({all}));
+    require(probe_result_for(pieces) == probe_result_for({all}));
     return 0;
 }

@@ -16,8 +16,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
-runtime::awaitable<void> lead(ha::virtual_address& address, runtime::executor executor,
-                              const bool& is_stopping)
+runtime::awaitable<void> hold_address_until_stopped(ha::virtual_address& address,
+                                                    runtime::executor executor,
+                                                    const bool& is_stopping)
 {
     runtime::timer pause{executor};
     while (!is_stopping) {
@@ -50,7 +51,7 @@ int main(int count, char** arguments)
     address.start();
     runtime::task_group tasks{context.get_executor()};
     tasks.spawn([&address, &context, &is_stopping] {
-        return lead(address, context.get_executor(), is_stopping);
+        return hold_address_until_stopped(address, context.get_executor(), is_stopping);
     });
     context.run();
     return 0;

@@ -88,7 +88,7 @@ std::unique_ptr<client_acceptor> open_acceptor(session_home& home,
     return acceptor;
 }
 
-int option(int socket, int level, int name)
+int socket_option_value(int socket, int level, int name)
 {
     int value = 0;
     socklen_t length = sizeof value;
@@ -105,8 +105,8 @@ TEST_CASE("A client's socket sends without delay and notices a lost peer")
     const auto client = connect_to(sockets.front());
     const auto taken = accept_next(sockets.front().fd()).value();
     REQUIRE(taken);
-    CHECK(option(taken->socket.get(), IPPROTO_TCP, TCP_NODELAY) == 1);
-    CHECK(option(taken->socket.get(), SOL_SOCKET, SO_KEEPALIVE) == 1);
+    CHECK(socket_option_value(taken->socket.get(), IPPROTO_TCP, TCP_NODELAY) == 1);
+    CHECK(socket_option_value(taken->socket.get(), SOL_SOCKET, SO_KEEPALIVE) == 1);
     CHECK(taken->from.host == "127.0.0.1");
     CHECK(taken->from.port > 0);
 }
@@ -157,7 +157,8 @@ TEST_CASE("A client that connects during a shortage of file descriptors is serve
     const auto client = connect_to(sockets.front());
     rlimit usual{};
     REQUIRE(::getrlimit(RLIMIT_NOFILE, &usual) == 0);
-    // The undefined-behaviour sanitizer opens a pipe when it meets a class for the first time.
+    // The undefined-behaviour sanitizer opens a pipe when it meets a class for the first time, so
+    // log this error once while descriptors are still available.
     const pgtorii::error_code shortage{EMFILE, boost::system::system_category()};
     runtime::log::write(pgtorii::config::message_level::warning, {},
                         {.message = shortage.message()});

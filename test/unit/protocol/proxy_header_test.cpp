@@ -18,7 +18,8 @@ std::string binary_proxy_header(char command, char family, const std::string& bo
            static_cast<char>(body.size() % 256) + body;
 }
 
-/// Checks that neither a truncation nor the next packet changes the result.
+/// Returns the parsed "host port", or why there is none. Checks that neither a truncation nor the
+/// next packet changes the result.
 std::string proxy_outcome(const std::string& bytes)
 {
     using kind = proxy_header::kind;
@@ -56,22 +57,24 @@ TEST_CASE("A PROXY header of version 1 gives the client's address or an error")
 
 TEST_CASE("A PROXY header of version 2 gives the client's address or an error")
 {
-    const auto of = [](char command, char family, const std::string& body) {
+    const auto version_2_outcome = [](char command, char family, const std::string& body) {
         return proxy_outcome(binary_proxy_header(command, family, body));
     };
     const auto ipv4 = "\xc0\0\2\1\xc0\0\2\2\xff\xfe\0\1"s;
     const auto rest = std::string(16, '\1') + "\1\0\0\1"s;
-    CHECK(of(0x21, 0x11, ipv4) == "192.0.2.1 65534");
-    CHECK(of(0x21, 0x11, ipv4 + "\4\1\0"s + std::string(256, 'x')) == "192.0.2.1 65534");
-    CHECK(of(0x21, 0x21, std::string(15, '\0') + '\1' + rest) == "::1 256");
-    CHECK(of(0x21, 0x21, std::string(10, '\0') + "\xff\xff\xc0\0\2\1"s + rest) == "192.0.2.1 256");
-    CHECK(of(0x20, 0x11, ipv4) == "local");
-    CHECK(of(0x21, 0x00, "") == "local");
-    CHECK(of(0x21, 0x31, std::string(216, '/')) == "local");
-    CHECK(of(0x21, 0x21, ipv4) == "too short for its addresses");
-    CHECK(of(0x21, 0x12, ipv4) == "unsupported protocol");
-    CHECK(of(0x22, 0x11, ipv4) == "unsupported version or command");
-    CHECK(of(0x31, 0x11, ipv4) == "unsupported version or command");
+    CHECK(version_2_outcome(0x21, 0x11, ipv4) == "192.0.2.1 65534");
+    CHECK(version_2_outcome(0x21, 0x11, ipv4 + "\4\1\0"s + std::string(256, 'x')) ==
+          "192.0.2.1 65534");
+    CHECK(version_2_outcome(0x21, 0x21, std::string(15, '\0') + '\1' + rest) == "::1 256");
+    CHECK(version_2_outcome(0x21, 0x21, std::string(10, '\0') + "\xff\xff\xc0\0\2\1"s + rest) ==
+          "192.0.2.1 256");
+    CHECK(version_2_outcome(0x20, 0x11, ipv4) == "local");
+    CHECK(version_2_outcome(0x21, 0x00, "") == "local");
+    CHECK(version_2_outcome(0x21, 0x31, std::string(216, '/')) == "local");
+    CHECK(version_2_outcome(0x21, 0x21, ipv4) == "too short for its addresses");
+    CHECK(version_2_outcome(0x21, 0x12, ipv4) == "unsupported protocol");
+    CHECK(version_2_outcome(0x22, 0x11, ipv4) == "unsupported version or command");
+    CHECK(version_2_outcome(0x31, 0x11, ipv4) == "unsupported version or command");
     CHECK(proxy_outcome("\r\n\r\n" + std::string(12, 'x')) == "wrong signature");
 }
 

@@ -30,14 +30,14 @@ struct check_fixture {
             num_init_children = 8
             )" + more);
         REQUIRE_FALSE(loaded.has_errors());
-        of.file = "pgpool.conf";
-        of.passwd_file = "pool_passwd";
-        of.written = of.values = loaded.values;
-        of.cluster = ha::cluster_config_of(of.values);
-        for (const auto& node : of.cluster.nodes) {
+        checked_config.file = "pgpool.conf";
+        checked_config.passwd_file = "pool_passwd";
+        checked_config.written = checked_config.values = loaded.values;
+        checked_config.cluster = ha::cluster_config_of(checked_config.values);
+        for (const auto& node : checked_config.cluster.nodes) {
             server_facts server;
             server.node = node.id;
-            server.role_check.by = logins_at(of, node).front();
+            server.role_check.by = logins_at(checked_config, node).front();
             server.role_check.observed.verdict = ha::verdict::answered;
             server.role_check.observed.facts.system_identifier = 7;
             server.role_check.observed.facts.start_time = std::to_string(node.id);
@@ -60,18 +60,19 @@ struct check_fixture {
     std::string findings() const
     {
         std::string lines;
-        for (const auto& part : {check_secrets(of, facts), check_cluster(of, facts),
-                                 check_logins(of, facts), check_recovery(of, facts)}) {
+        for (const auto& part :
+             {check_secrets(checked_config, facts), check_cluster(checked_config, facts),
+              check_logins(checked_config, facts), check_recovery(checked_config, facts)}) {
             for (const auto& each : part) lines += to_text(each) + "\n";
         }
         return lines;
     }
 
-    configuration of;
+    configuration checked_config;
     cluster_facts facts;
 };
 
-ha::observation refusal(std::string sqlstate, std::string message)
+ha::observation refused_probe(std::string sqlstate, std::string message)
 {
     ha::observation observed;
     observed.verdict = ha::verdict::refused;
@@ -81,7 +82,7 @@ ha::observation refusal(std::string sqlstate, std::string message)
     return observed;
 }
 
-ha::observation failure(ha::verdict how, error_code why)
+ha::observation failed_probe_with(ha::verdict how, error_code why)
 {
     ha::observation observed;
     observed.verdict = how;
@@ -96,7 +97,7 @@ std::string finding_on(const std::string& more, const ha::observation& observed)
     return fixture.findings();
 }
 
-password_test secret(core::credential::kind kind, ha::observation observed)
+password_test tested_password(core::credential::kind kind, ha::observation observed)
 {
     password_test made;
     made.user = "alice";
@@ -123,18 +124,19 @@ TEST_CASE("An unreachable server is reported in one line")
 {
     const auto refused =
         boost::system::errc::make_error_code(boost::system::errc::connection_refused);
-    CHECK(finding_on("", failure(ha::verdict::absent, refused)) ==
+    CHECK(finding_on("", failed_probe_with(ha::verdict::absent, refused)) ==
           "node 1 (db1:5433): error: could not connect to server: Connection refused; hint: Start "
           "PostgreSQL on this node with that address in its listen_addresses, or correct "
           "backend_hostname1 and "
           "backend_port1. If it is a former primary, run pgtorii rejoin before you start it.\n");
-    CHECK_THAT(finding_on("", failure(ha::verdict::absent, ha::errc::check_late)),
+    CHECK_THAT(finding_on("", failed_probe_with(ha::verdict::absent, ha::errc::check_late)),
                Catch::Contains("no response within connect_timeout"));
 }
 
 TEST_CASE("A failed login is reported with the user, the server, PostgreSQL's message and a fix")
 {
-    const auto wrong = refusal("28P01", "password authentication failed for user \"checker\"");
+    const auto wrong =
+        refused_probe("28P01", "password authentication failed for user \"checker\"");
     CHECK(finding_on("", wrong) ==
           "node 1 (db1:5433): error: sr_check_user \"checker\" could not log in to database "
           "\"postgres\": "
@@ -143,26 +145,29 @@ TEST_CASE("A failed login is reported with the user, the server, PostgreSQL's me
           "UNTIL.\n");
     CHECK_THAT(finding_on("sr_check_password = 'x'\n", wrong),
                Catch::Contains("Set the correct password: sr_check_password = '...'"));
-    CHECK_THAT(finding_on("", failure(ha::verdict::refused, ha::errc::password_missing)),
+    CHECK_THAT(finding_on("", failed_probe_with(ha::verdict::refused, ha::errc::password_missing)),
                Catch::Contains("none is configured; hint: Run pgtorii passwd -m -u checker"));
-    CHECK_THAT(finding_on("", refusal("28000", "no pg_hba.conf entry for host \"10.0.0.5\", user "
-                                               "\"checker\", database \"postgres\"")),
-               Catch::Contains("host postgres checker 10.0.0.5/32 scram-sha-256"));
-    CHECK_THAT(finding_on("", refusal("28000", "kein pg_hba.conf-Eintrag für Host »fe80::1«")),
-               Catch::Contains("host postgres checker fe80::1/128 scram-sha-256"));
-    CHECK_THAT(finding_on("", refusal("28000", "no pg_hba.conf entry for host \"[local]\"")),
+    CHECK_THAT(
+        finding_on("", refused_probe("28000", "no pg_hba.conf entry for host \"10.0.0.5\", user "
+                                              "\"checker\", database \"postgres\"")),
+        Catch::Contains("host postgres checker 10.0.0.5/32 scram-sha-256"));
+    CHECK_THAT(
+        finding_on("", refused_probe("28000", "kein pg_hba.conf-Eintrag für Host »fe80::1«")),
+        Catch::Contains("host postgres checker fe80::1/128 scram-sha-256"));
+    CHECK_THAT(finding_on("", refused_probe("28000", "no pg_hba.conf entry for host \"[local]\"")),
                Catch::Contains("local postgres checker scram-sha-256"));
-    CHECK_THAT(finding_on("", refusal("28000", "role \"checker\" does not exist")),
+    CHECK_THAT(finding_on("", refused_probe("28000", "role \"checker\" does not exist")),
                Catch::Contains("CREATE ROLE \"checker\" LOGIN"));
-    CHECK_THAT(finding_on("", refusal("3D000", "database \"postgres\" does not exist")),
+    CHECK_THAT(finding_on("", refused_probe("3D000", "database \"postgres\" does not exist")),
                Catch::Contains("Set sr_check_database = 'postgres'"));
-    CHECK_THAT(finding_on("", refusal("42501", "permission denied")),
+    CHECK_THAT(finding_on("", refused_probe("42501", "permission denied")),
                Catch::Contains("GRANT CONNECT ON DATABASE \"postgres\" TO \"checker\""));
 }
 
 TEST_CASE("A server's message is printed on one line, without control characters")
 {
-    const auto reported = finding_on("", refusal("XX000", "\x1b[2J\n" + std::string(5'000, 'x')));
+    const auto reported =
+        finding_on("", refused_probe("XX000", "\x1b[2J\n" + std::string(5'000, 'x')));
     CHECK(reported.find('\x1b') == std::string::npos);
     CHECK(std::count(reported.begin(), reported.end(), '\n') == 1);
     CHECK(reported.size() < 1'000);
@@ -173,7 +178,7 @@ TEST_CASE("Each user and database logs in once")
     const check_fixture fixture{
         "health_check_user = 'checker'\nhealth_check_period = 5\n"
         "recovery_user = 'checker'\nauth_query = 'x'\nauth_user = 'asker'\n"};
-    const auto logins = logins_at(fixture.of, fixture.of.node(0));
+    const auto logins = logins_at(fixture.checked_config, fixture.checked_config.node(0));
     REQUIRE(logins.size() == 2);
     CHECK(logins[0].as.user == "checker");
     CHECK(logins[1].what == purpose::directory);
@@ -184,8 +189,8 @@ TEST_CASE("The hint for a failed login of recovery_user names recovery_password"
 {
     check_fixture fixture{"recovery_user = 'root'\n"};
     fixture.facts.servers[0].other_logins.push_back(
-        {.by = logins_at(fixture.of, fixture.of.node(0)).at(1),
-         .observed = refusal("28P01", "no")});
+        {.by = logins_at(fixture.checked_config, fixture.checked_config.node(0)).at(1),
+         .observed = refused_probe("28P01", "no")});
     CHECK_THAT(fixture.findings(), Catch::Contains("recovery_user \"root\" could not log in") &&
                                        Catch::Contains("set recovery_password = '...'"));
 }
@@ -193,25 +198,31 @@ TEST_CASE("The hint for a failed login of recovery_user names recovery_password"
 TEST_CASE("A secret in pool_passwd that fails to log in is reported")
 {
     using kind = core::credential::kind;
-    const auto unsupported = failure(ha::verdict::refused, ha::errc::authentication_unsupported);
-    CHECK(finding_on(secret(kind::password, refusal("28P01", "wrong"))) ==
+    const auto unsupported =
+        failed_probe_with(ha::verdict::refused, ha::errc::authentication_unsupported);
+    CHECK(finding_on(tested_password(kind::password, refused_probe("28P01", "wrong"))) ==
           "pool_passwd: error: could not log in with the stored password of user \"alice\" on node "
           "0: wrong; hint: Run "
           "pgtorii passwd -m -u alice -f pgpool.conf\n");
-    CHECK_THAT(finding_on(secret(kind::md5, unsupported)),
+    CHECK_THAT(finding_on(tested_password(kind::md5, unsupported)),
                Catch::Contains("an MD5 hash cannot be used for SCRAM-SHA-256"));
-    CHECK_THAT(finding_on(secret(kind::password, refusal("28000", "role does not exist"))),
-               Catch::Contains("CREATE ROLE \"alice\" LOGIN"));
-    auto verifier =
-        secret(kind::verifier, failure(ha::verdict::refused, ha::errc::password_missing));
+    CHECK_THAT(
+        finding_on(tested_password(kind::password, refused_probe("28000", "role does not exist"))),
+        Catch::Contains("CREATE ROLE \"alice\" LOGIN"));
+    auto verifier = tested_password(
+        kind::verifier, failed_probe_with(ha::verdict::refused, ha::errc::password_missing));
     CHECK(finding_on(verifier).empty());
     verifier.is_same_verifier = true;
     CHECK(finding_on(verifier).empty());
     verifier.is_same_verifier = false;
     CHECK_THAT(finding_on(verifier), Catch::Contains("SCRAM verifier of user \"alice\""));
-    // The password was right, or other databases may be open.
-    CHECK(finding_on(secret(kind::password, refusal("42501", "no CONNECT"))).empty());
-    CHECK(finding_on(secret(kind::password, refusal("28000", "no pg_hba.conf entry"))).empty());
+    // These errors are not reported: the password was right, or the user may have access to other
+    // databases.
+    CHECK(
+        finding_on(tested_password(kind::password, refused_probe("42501", "no CONNECT"))).empty());
+    CHECK(
+        finding_on(tested_password(kind::password, refused_probe("28000", "no pg_hba.conf entry")))
+            .empty());
 }
 
 TEST_CASE("A pool that exceeds a server's connection limit is reported with a size that fits")
@@ -227,9 +238,9 @@ TEST_CASE("A pool that exceeds a server's connection limit is reported with a si
 TEST_CASE("Watchdog nodes share the connections of a server")
 {
     check_fixture fixture;
-    fixture.of.values.watchdog_nodes.assign(3, {.configured = true});
+    fixture.checked_config.values.watchdog_nodes.assign(3, {.configured = true});
     CHECK_THAT(fixture.findings(), !Catch::Contains("accepts 97"));
-    fixture.of.values.use_watchdog = true;
+    fixture.checked_config.values.use_watchdog = true;
     CHECK_THAT(fixture.findings(),
                Catch::Contains("but 3 watchdog nodes together may open up to 114") &&
                    Catch::Contains("Set num_init_children = 6."));
@@ -308,18 +319,19 @@ TEST_CASE("Missing prerequisites of online recovery are reported")
 TEST_CASE("The detection time follows from the periods, timeouts and retries")
 {
     using Catch::Contains;
-    const auto described = [](const std::string& more) {
-        return describe_detection(check_fixture{more}.of);
+    const auto detection_text_for = [](const std::string& more) {
+        return describe_detection(check_fixture{more}.checked_config);
     };
-    CHECK_THAT(described(""), Contains("20 s for a lost host, and 30 s"));
+    CHECK_THAT(detection_text_for(""), Contains("20 s for a lost host, and 30 s"));
     const std::string retried = "health_check_period = 5\nhealth_check_max_retries = 2\n";
-    CHECK_THAT(described(retried), Contains("42 s for a lost host, and 67 s"));
-    CHECK_THAT(described(retried + "health_check_timeout = 2\nconnect_timeout = 1500"),
+    CHECK_THAT(detection_text_for(retried), Contains("42 s for a lost host, and 67 s"));
+    CHECK_THAT(detection_text_for(retried + "health_check_timeout = 2\nconnect_timeout = 1500"),
                Contains("11.5 s for a lost host, and 13 s"));
-    CHECK_THAT(described("health_check_period = 600"), Contains("30 s for a lost host, and 50 s"));
-    CHECK_THAT(described("health_check_timeout1 = 0"),
+    CHECK_THAT(detection_text_for("health_check_period = 600"),
+               Contains("30 s for a lost host, and 50 s"));
+    CHECK_THAT(detection_text_for("health_check_timeout1 = 0"),
                Contains("node 1, because health_check_timeout"));
-    CHECK_THAT(described("sr_check_period = 0"), Contains("no time limit for node 0"));
+    CHECK_THAT(detection_text_for("sr_check_period = 0"), Contains("no time limit for node 0"));
 }
 
 TEST_CASE("A candidate is ready only if everything was verified")
@@ -355,14 +367,14 @@ TEST_CASE("A candidate is ready only if everything was verified")
         fixture.facts_at(1).may_alter_system = false;
         expected = "at risk: it cannot be sealed";
     }
-    CHECK(rehearse_failovers(fixture.of, fixture.facts, {}).predictions ==
+    CHECK(rehearse_failovers(fixture.checked_config, fixture.facts, {}).predictions ==
           std::vector{"failover to node 1 (db1:5433): " + expected});
 }
 
 TEST_CASE("Hints suit a cluster manager and discovered nodes")
 {
     using Catch::Contains;
-    const auto absent = failure(ha::verdict::absent, ha::errc::connection_lost);
+    const auto absent = failed_probe_with(ha::verdict::absent, ha::errc::connection_lost);
     CHECK_THAT(finding_on("", absent), Contains("pgtorii rejoin"));
     CHECK_THAT(finding_on("cluster_manager = none", absent),
                Contains("backend_port1. Use the cluster manager") && !Contains("rejoin"));
@@ -372,11 +384,11 @@ TEST_CASE("Hints suit a cluster manager and discovered nodes")
     CHECK_THAT(fixture.findings(), Contains("patronictl") && !Contains("rejoin"));
     fixture.facts_at(0).slots.push_back({.name = "n", .is_physical = true, .restart_lsn = 1});
     const auto slots = admin::problems::find_slot_problems(
-        fixture.of, evidence_of(fixture.of, fixture.facts).servers[0], {});
+        fixture.checked_config, evidence_of(fixture.checked_config, fixture.facts).servers[0], {});
     CHECK(slots.at(0).grace.count() > 0);
     CHECK_THAT(slots.at(0).hint, !Contains("pg_drop"));
 
-    fixture.of.cluster.nodes[1].is_discovered = true;
+    fixture.checked_config.cluster.nodes[1].is_discovered = true;
     fixture.facts.servers[1].role_check.observed = absent;
     CHECK_THAT(fixture.findings(), Contains("backend_discovery") && !Contains("backend_hostname"));
     fixture.facts.servers[1].role_check.observed.failure = runtime::make_certificate_error(1);

@@ -7,7 +7,7 @@
 
 namespace pgtorii::admin::control::commands_test {
 
-options parsed(std::vector<const char*> words)
+options control_options_from(std::vector<const char*> words)
 {
     words.insert(words.begin(), "pgtorii");
     return parse_options(core::parse_command_line(words, {}).verb_arguments);
@@ -23,17 +23,19 @@ json::value two_servers()
 
 TEST_CASE("A control command takes only its own options and operands")
 {
-    const auto parsed_options = parsed({"-f", "status", "switchover", "db2", "--dry-run"});
+    const auto parsed_options =
+        control_options_from({"-f", "status", "switchover", "db2", "--dry-run"});
     CHECK(parsed_options.command == "switchover");
     CHECK(parsed_options.config_file == "status");
     CHECK(parsed_options.server == "db2");
     CHECK(parsed_options.is_dry_run);
-    CHECK(parsed({"attach", "--help"}).wants_help);
-    CHECK_THROWS_WITH(parsed({"attach"}), "no server specified");
-    CHECK_THROWS_WITH(parsed({"detach", "db2", "--dry-run"}), "unrecognized option \"--dry-run\"");
-    CHECK_THROWS_WITH(parsed({"status", "-xy"}), "unrecognized option \"-x\"");
-    CHECK_THROWS_WITH(parsed({"pause", "db2"}), Catch::Contains("too many"));
-    CHECK_THROWS_WITH(parsed({"status", "-f", ""}), Catch::Contains("needs a value"));
+    CHECK(control_options_from({"attach", "--help"}).wants_help);
+    CHECK_THROWS_WITH(control_options_from({"attach"}), "no server specified");
+    CHECK_THROWS_WITH(control_options_from({"detach", "db2", "--dry-run"}),
+                      "unrecognized option \"--dry-run\"");
+    CHECK_THROWS_WITH(control_options_from({"status", "-xy"}), "unrecognized option \"-x\"");
+    CHECK_THROWS_WITH(control_options_from({"pause", "db2"}), Catch::Contains("too many"));
+    CHECK_THROWS_WITH(control_options_from({"status", "-f", ""}), Catch::Contains("needs a value"));
 }
 
 TEST_CASE("A server is found by name, ID, host or address")

@@ -14,14 +14,14 @@ using pcp_step = admin::pcp_conversation::step;
 namespace {
 
 /// The contents of pcp.conf, with the hashes of "secret" and "other".
-constexpr auto users = "pgpool:5ebe2294ecd0e0f08eab7690d2a6ee69\n"
-                       "ann:5ebe2294ecd0e0f08eab7690d2a6ee69\n"
-                       "ann:795f3202b17cb6bc3d4b771d8c6c9eaf\n";
+constexpr auto pcp_conf_contents = "pgpool:5ebe2294ecd0e0f08eab7690d2a6ee69\n"
+                                   "ann:5ebe2294ecd0e0f08eab7690d2a6ee69\n"
+                                   "ann:795f3202b17cb6bc3d4b771d8c6c9eaf\n";
 
 /// A client and the server's side of its conversation.
 class pcp_test_client {
 public:
-    explicit pcp_test_client(std::string file = users)
+    explicit pcp_test_client(std::string file = pcp_conf_contents)
         : server_({.load_users =
                        [this] {
                            ++load_count;

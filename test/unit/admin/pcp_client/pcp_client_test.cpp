@@ -25,7 +25,7 @@ const program& program_named(std::string_view name)
     return *found;
 }
 
-parsed_args parsed(std::string_view name, std::vector<const char*> arguments)
+parsed_args pcp_args_from(std::string_view name, std::vector<const char*> arguments)
 {
     arguments.insert(arguments.begin(), "called");
     return parse_args(program_named(name), arguments);
@@ -34,7 +34,7 @@ parsed_args parsed(std::string_view name, std::vector<const char*> arguments)
 std::string refusal_of(std::string_view name, const std::vector<const char*>& arguments)
 {
     try {
-        parsed(name, arguments);
+        pcp_args_from(name, arguments);
     } catch (const refused& error) {
         return error.what();
     }
@@ -44,7 +44,7 @@ std::string refusal_of(std::string_view name, const std::vector<const char*>& ar
 /// The body of a program's request.
 std::string body_of(std::string_view name, const std::vector<const char*>& arguments)
 {
-    const auto made = make_request(program_named(name), parsed(name, arguments));
+    const auto made = make_request(program_named(name), pcp_args_from(name, arguments));
     return std::string{made.type} + made.body;
 }
 
@@ -55,31 +55,31 @@ std::string packet(char type, std::initializer_list<std::string_view> texts)
     return made;
 }
 
-const auto salt = "m\0\0\0\x08\x6e\xc8\x34\xd6"s;
+const auto salt_packet = "m\0\0\0\x08\x6e\xc8\x34\xd6"s;
 
 conversation conversation_of(std::string_view name, const std::vector<const char*>& arguments = {})
 {
     return {"pgpool", config::secret{"secret"},
-            make_request(program_named(name), parsed(name, arguments))};
+            make_request(program_named(name), pcp_args_from(name, arguments))};
 }
 
 /// Returns the program's output, or its error, if the server sends `answer` after the login.
-std::string printed(std::string_view name, const std::string& answer,
-                    const std::vector<const char*>& arguments = {})
+std::string program_output_for(std::string_view name, const std::string& answer,
+                               const std::vector<const char*>& arguments = {})
 {
     auto exchange = conversation_of(name, arguments);
-    exchange.take(salt + packet('r', {"AuthenticationOK"}) + answer);
+    exchange.take(salt_packet + packet('r', {"AuthenticationOK"}) + answer);
     if (!exchange.failure().empty()) return exchange.failure();
     std::ostringstream out;
     try {
-        program_named(name).print(exchange.rows(), parsed(name, arguments), out);
+        program_named(name).print(exchange.rows(), pcp_args_from(name, arguments), out);
     } catch (const refused& error) {
         return error.what();
     }
     return out.str();
 }
 
-const auto invalid = "command failed. invalid response"s;
+const auto invalid_response_message = "command failed. invalid response"s;
 
 }  // namespace
 
@@ -127,13 +127,13 @@ TEST_CASE("A PCP program rejects invalid arguments")
     CHECK(refusal_of("pcp_stop_pgpool", {"-m", ""}) != "taken");
     CHECK(refusal_of("pcp_stop_pgpool", {"-m", "smartest"}) != "taken");
     CHECK(refusal_of("pcp_node_count", {"-U", std::string(128, 'x').c_str()}) != "taken");
-    CHECK(parsed("pcp_node_count", {"1", "2"}).ignored == std::vector{"1"s, "2"s});
-    CHECK(parsed("pcp_node_info", {"1", "2"}).ignored == std::vector{"2"s});
+    CHECK(pcp_args_from("pcp_node_count", {"1", "2"}).ignored == std::vector{"1"s, "2"s});
+    CHECK(pcp_args_from("pcp_node_info", {"1", "2"}).ignored == std::vector{"2"s});
 }
 
 TEST_CASE("A PCP program logs in and gets its reply, even if the bytes arrive one at a time")
 {
-    const auto answer = salt + packet('r', {"AuthenticationOK"}) +
+    const auto answer = salt_packet + packet('r', {"AuthenticationOK"}) +
                         packet('N', {"SNOTICE", "Mx", ""}) + packet('l', {"CommandComplete", "2"});
     auto exchange = conversation_of("pcp_node_count");
     std::string sent = exchange.take_output();
@@ -173,59 +173,59 @@ TEST_CASE("A PCP program fails on an error or an invalid reply")
     SECTION("a salt of another size")
     {
         exchange.take(packet('m', {"ab"}));
-        CHECK(exchange.failure() == invalid);
+        CHECK(exchange.failure() == invalid_response_message);
     }
     SECTION("a failed authentication")
     {
-        exchange.take(salt + packet('r', {"no\x1b[2J"}));
+        exchange.take(salt_packet + packet('r', {"no\x1b[2J"}));
         CHECK(exchange.failure() == "ERROR: authentication failed. reason=\"no\\x1b[2J\"");
     }
     SECTION("an excessive length")
     {
         exchange.take("m\x7f\xff\xff\xff"s);
-        CHECK(exchange.failure() == invalid);
+        CHECK(exchange.failure() == invalid_response_message);
     }
     SECTION("a length that does not count itself")
     {
         exchange.take("m\0\0\0\3"s);
-        CHECK(exchange.failure() == invalid);
+        CHECK(exchange.failure() == invalid_response_message);
     }
     exchange.take_output();
-    CHECK(exchange.take(salt) == conversation::state::failed);
+    CHECK(exchange.take(salt_packet) == conversation::state::failed);
     CHECK(exchange.take_output().empty());
 }
 
 TEST_CASE("Nodes are printed as each version of the server describes them")
 {
-    const auto shown = [](std::initializer_list<std::string_view> fields,
-                          const std::vector<const char*>& arguments = {}) {
-        return printed("pcp_node_info",
-                       packet('i', {"ArraySize", "1"}) + packet('i', fields) +
-                           packet('i', {"CommandComplete"}),
-                       arguments);
+    const auto node_info_output = [](std::initializer_list<std::string_view> fields,
+                                     const std::vector<const char*>& arguments = {}) {
+        return program_output_for("pcp_node_info",
+                                  packet('i', {"ArraySize", "1"}) + packet('i', fields) +
+                                      packet('i', {"CommandComplete"}),
+                                  arguments);
     };
     ::setenv("TZ", "UTC", 1);
     ::tzset();
-    CHECK(shown({"NodeInfo", "db1", "5432", "2", "up", "1073741823.500000", "2", "primary", "7", "",
-                 "", "1795383959"}) ==
+    CHECK(node_info_output({"NodeInfo", "db1", "5432", "2", "up", "1073741823.500000", "2",
+                            "primary", "7", "", "", "1795383959"}) ==
           "db1 5432 2 0.500000 up up primary primary 7 none none 2026-11-22 21:45:59\n");
-    CHECK(shown({"NodeInfo", "db1", "5432", "3", "1", "up", "0.0", "3", "standby", "7", "streaming",
-                 "async", "0"}) ==
+    CHECK(node_info_output({"NodeInfo", "db1", "5432", "3", "1", "up", "0.0", "3", "standby", "7",
+                            "streaming", "async", "0"}) ==
           "db1 5432 3 0.000000 quarantine up standby standby 7 streaming async 1970-01-01 "
           "00:00:00\n");
-    CHECK(shown({"NodeInfo", "db1", "5432", "9", "0", "up", "2147483647", "4", "x", "1", "2000001",
-                 "s", "a", "0"}) ==
+    CHECK(node_info_output({"NodeInfo", "db1", "5432", "9", "0", "up", "2147483647", "4", "x", "1",
+                            "2000001", "s", "a", "0"}) ==
           "db1 5432 9 1.000000 unknown up unknown x 2.000001 s a 1970-01-01 00:00:00\n");
-    CHECK(shown({"NodeInfo", "db1", "5432", "1", "0", "up", "0", "0", "main", "1", "1999999", "",
-                 "", "0"},
-                {"-v"})
+    CHECK(node_info_output({"NodeInfo", "db1", "5432", "1", "0", "up", "0", "0", "main", "1",
+                            "1999999", "", "", "0"},
+                           {"-v"})
               .find("Replication Delay      : 1.999999 second\n") != std::string::npos);
-    CHECK(shown({"NodeInfo", "db1", "5432"}) == invalid);
-    CHECK(shown({"NodeInfo", "db1", "5432", "up", "0", "up", "0", "0", "main", "0", "0", "", "",
-                 "0"}) == invalid);
-    CHECK(shown({"NodeInfo", "db1", "5432", "1", "0", "up", "0", "0", "main", "0", "0", "", "",
-                 "9223372036854775807"}) == invalid);
-    CHECK(printed("pcp_node_info", packet('i', {"CommandComplete"})) ==
+    CHECK(node_info_output({"NodeInfo", "db1", "5432"}) == invalid_response_message);
+    CHECK(node_info_output({"NodeInfo", "db1", "5432", "up", "0", "up", "0", "0", "main", "0", "0",
+                            "", "", "0"}) == invalid_response_message);
+    CHECK(node_info_output({"NodeInfo", "db1", "5432", "1", "0", "up", "0", "0", "main", "0", "0",
+                            "", "", "9223372036854775807"}) == invalid_response_message);
+    CHECK(program_output_for("pcp_node_info", packet('i', {"CommandComplete"})) ==
           "No node information available\n\n");
 }
 
@@ -236,36 +236,43 @@ TEST_CASE("Processes are printed with the columns that the server has")
                         packet('p', {"ProcessInfo", "12", "start", "0", "0", "1", "", "", "", "",
                                      "", "", "0", "0", "0", "0", "0", "Wait for connection"}) +
                         packet('p', {"CommandComplete"});
-    CHECK(printed("pcp_proc_info", answer) == "db me start 5 3 0 b c 3  9 77 1 11 1 Idle\n");
-    CHECK(printed("pcp_proc_info", answer, {"-a"}) ==
+    CHECK(program_output_for("pcp_proc_info", answer) ==
+          "db me start 5 3 0 b c 3  9 77 1 11 1 Idle\n");
+    CHECK(program_output_for("pcp_proc_info", answer, {"-a"}) ==
           "db me start 5 3 0 b c 3  9 77 1 11 1 Idle\n"
           "  start 0 0 0     0 0 0 12 1 Wait for connection\n");
-    CHECK(printed("pcp_proc_info",
-                  packet('p', {"ProcessInfo", "11",   "start", "5",   "0", "1",       "db", "me",
-                               "b",           "c",    "d",     "3",   "3", "0",       "9",  "77",
-                               "1",           "Idle", "1",     "::1", "5", "a\n\tb\r"}) +
-                      packet('p', {"CommandComplete"})) ==
+    CHECK(program_output_for(
+              "pcp_proc_info",
+              packet('p', {"ProcessInfo", "11",   "start", "5",   "0", "1",       "db", "me",
+                           "b",           "c",    "d",     "3",   "3", "0",       "9",  "77",
+                           "1",           "Idle", "1",     "::1", "5", "a\n\tb\r"}) +
+                  packet('p', {"CommandComplete"})) ==
           "db me start 5 3 0 b c 3 d 9 77 1 11 1 Idle 1 ::1 5 a\n\tb\\x0d\n");
-    CHECK(printed("pcp_proc_info", packet('p', {"CommandComplete"})) ==
+    CHECK(program_output_for("pcp_proc_info", packet('p', {"CommandComplete"})) ==
           "No process information available\n\n");
-    CHECK(printed("pcp_proc_info", packet('p', {"ProcessInfo", "11"}) +
-                                       packet('p', {"CommandComplete"})) == invalid);
+    CHECK(program_output_for("pcp_proc_info", packet('p', {"ProcessInfo", "11"}) +
+                                                  packet('p', {"CommandComplete"})) ==
+          invalid_response_message);
 }
 
 TEST_CASE("Answers of one packet are printed")
 {
-    CHECK(printed("pcp_node_count", packet('l', {"CommandComplete", "2"})) == "2\n");
-    CHECK(printed("pcp_node_count", packet('l', {"CommandComplete", "2"}), {"-v"}) ==
+    CHECK(program_output_for("pcp_node_count", packet('l', {"CommandComplete", "2"})) == "2\n");
+    CHECK(program_output_for("pcp_node_count", packet('l', {"CommandComplete", "2"}), {"-v"}) ==
           "Node Count\n____________\n 2\n");
-    CHECK(printed("pcp_node_count", packet('l', {"CommandComplete"})) == invalid);
-    CHECK(printed("pcp_node_count", packet('l', {"CommandComplete", "many"})) == invalid);
-    CHECK(printed("pcp_proc_count", packet('n', {"CommandComplete", "2", "7", "8"})) == "7 8 \n");
-    CHECK(printed("pcp_proc_count", packet('n', {"CommandComplete", "2", "7", "8"}), {"-v"}) ==
+    CHECK(program_output_for("pcp_node_count", packet('l', {"CommandComplete"})) ==
+          invalid_response_message);
+    CHECK(program_output_for("pcp_node_count", packet('l', {"CommandComplete", "many"})) ==
+          invalid_response_message);
+    CHECK(program_output_for("pcp_proc_count", packet('n', {"CommandComplete", "2", "7", "8"})) ==
+          "7 8 \n");
+    CHECK(program_output_for("pcp_proc_count", packet('n', {"CommandComplete", "2", "7", "8"}),
+                             {"-v"}) ==
           "No \t | \t PID\n_____________________\n0 \t | \t 7\n1 \t | \t 8\n\nTotal Processes:2\n");
-    CHECK(printed("pcp_reload_config", packet('z', {"CommandComplete"})) ==
+    CHECK(program_output_for("pcp_reload_config", packet('z', {"CommandComplete"})) ==
           "pcp_reload_config -- Command Successful\n");
-    CHECK(printed("pcp_health_check_stats", packet('h', {"CommandComplete", "0"}), {"0"}) ==
-          invalid);
+    CHECK(program_output_for("pcp_health_check_stats", packet('h', {"CommandComplete", "0"}),
+                             {"0"}) == invalid_response_message);
 }
 
 TEST_CASE("pcp_pool_status prints the rows that follow the binary row count")
@@ -273,8 +280,9 @@ TEST_CASE("pcp_pool_status prints the rows that follow the binary row count")
     auto answer = "b\0\0\0\x12"s + "ArraySize\0\0\0\0\1"s +
                   packet('b', {"ProcessConfig", "port", "9999", "where"}) +
                   packet('b', {"CommandComplete"});
-    CHECK(printed("pcp_pool_status", answer) == "name : port\nvalue: 9999\ndesc : where\n\n");
-    CHECK(printed("pcp_pool_status", answer, {"-v"}) ==
+    CHECK(program_output_for("pcp_pool_status", answer) ==
+          "name : port\nvalue: 9999\ndesc : where\n\n");
+    CHECK(program_output_for("pcp_pool_status", answer, {"-v"}) ==
           "Name [  0]:\tport\nValue:      \t9999\nDescription:\twhere\n\n");
 }
 
@@ -292,21 +300,23 @@ TEST_CASE("pcp_watchdog_info prints valid JSON and rejects any other")
                   R"("LeaderHostName":"h","NodeCount":1,"WatchdogNodes": [)" +
                       nodes + "]}"});
     };
-    CHECK(printed("pcp_watchdog_info", cluster(node)) ==
+    CHECK(program_output_for("pcp_watchdog_info", cluster(node)) ==
           "2 1 NO l h\n\na:9999 Linux a a 9999 9000 4 LEADER 0 MEMBER\n");
-    CHECK(
-        printed("pcp_watchdog_info", cluster(node), {"-v"}).find("Delegate IP       : Not_Set\n") !=
-        std::string::npos);
-    CHECK(printed("pcp_watchdog_info", cluster("1")) == invalid);
-    CHECK(printed("pcp_watchdog_info", cluster("{}")) == invalid);
-    CHECK(printed("pcp_watchdog_info", packet('w', {"CommandComplete", "[]"})) == invalid);
-    CHECK(printed("pcp_watchdog_info", packet('w', {"CommandComplete", std::string(5'000, '[')})) ==
-          invalid);
+    CHECK(program_output_for("pcp_watchdog_info", cluster(node), {"-v"})
+              .find("Delegate IP       : Not_Set\n") != std::string::npos);
+    CHECK(program_output_for("pcp_watchdog_info", cluster("1")) == invalid_response_message);
+    CHECK(program_output_for("pcp_watchdog_info", cluster("{}")) == invalid_response_message);
+    CHECK(program_output_for("pcp_watchdog_info", packet('w', {"CommandComplete", "[]"})) ==
+          invalid_response_message);
+    CHECK(program_output_for("pcp_watchdog_info",
+                             packet('w', {"CommandComplete", std::string(5'000, '[')})) ==
+          invalid_response_message);
 }
 
 TEST_CASE("A corrupted PCP reply causes no crash and prints no escape sequence")
 {
-    const auto whole = salt + packet('r', {"AuthenticationOK"}) + packet('i', {"ArraySize", "1"}) +
+    const auto whole = salt_packet + packet('r', {"AuthenticationOK"}) +
+                       packet('i', {"ArraySize", "1"}) +
                        packet('i', {"NodeInfo", "db1", "5432", "2", "0", "up", "0.5", "2",
                                     "primary", "0", "7", "", "", "1795383959"}) +
                        packet('i', {"CommandComplete"});

@@ -12,7 +12,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-ha::moment at(std::chrono::seconds time)
+ha::moment moment_at_second(std::chrono::seconds time)
 {
     return {clock::time_point{time}, std::chrono::system_clock::time_point{time}};
 }
@@ -29,26 +29,28 @@ std::string codes_of(const std::vector<problem>& all)
 TEST_CASE("A problem appears once, keeps its time while its text changes, and is resolved once")
 {
     problem_list list;
-    CHECK(codes_of(list.update({{.code = "a", .detail = "1 MB"}}, at(1s)).appeared) == "a");
-    const auto second = list.update(
-        {{.code = "a", .detail = "2 MB"}, {.code = "b", .level = severity::error}}, at(2s));
+    CHECK(codes_of(list.update({{.code = "a", .detail = "1 MB"}}, moment_at_second(1s)).appeared) ==
+          "a");
+    const auto second =
+        list.update({{.code = "a", .detail = "2 MB"}, {.code = "b", .level = severity::error}},
+                    moment_at_second(2s));
     CHECK(codes_of(second.appeared) == "b");
     REQUIRE(codes_of(list.current()) == "b a");
-    CHECK(list.current()[1].since == at(1s).wall);
+    CHECK(list.current()[1].since == moment_at_second(1s).wall);
     CHECK(list.current()[1].detail == "2 MB");
-    CHECK(codes_of(list.update({}, at(3s)).resolved) == "b a");
-    CHECK(list.update({}, at(4s)).resolved.empty());
+    CHECK(codes_of(list.update({}, moment_at_second(3s)).resolved) == "b a");
+    CHECK(list.update({}, moment_at_second(4s)).resolved.empty());
 }
 
 TEST_CASE("A condition is listed only after it has outlasted its grace period without a break")
 {
     problem_list list;
     const problem election{.code = "a", .grace = 5s};
-    CHECK(list.update({election}, at(1s)).appeared.empty());
-    CHECK(list.update({}, at(2s)).resolved.empty());
-    CHECK(list.update({election}, at(7s)).appeared.empty());
-    CHECK(codes_of(list.update({election}, at(12s)).appeared) == "a");
-    list.update({{.code = "a", .grace = 60s}}, at(13s));
+    CHECK(list.update({election}, moment_at_second(1s)).appeared.empty());
+    CHECK(list.update({}, moment_at_second(2s)).resolved.empty());
+    CHECK(list.update({election}, moment_at_second(7s)).appeared.empty());
+    CHECK(codes_of(list.update({election}, moment_at_second(12s)).appeared) == "a");
+    list.update({{.code = "a", .grace = 60s}}, moment_at_second(13s));
     CHECK(codes_of(list.current()) == "a");
 }
 
@@ -56,7 +58,8 @@ TEST_CASE("A certificate is reported shortly before it expires")
 {
     const auto found = [](int life_days, int age_days) {
         const certificate one{"ssl_cert", {}, std::chrono::sys_days{std::chrono::days{life_days}}};
-        return codes_of(find_expiring_certificates({one}, at(std::chrono::days{age_days}).wall));
+        return codes_of(
+            find_expiring_certificates({one}, moment_at_second(std::chrono::days{age_days}).wall));
     };
     CHECK(found(365, 350).empty());
     CHECK(found(365, 352) == "certificate_expiring");
@@ -76,24 +79,24 @@ TEST_CASE("Of two primaries, one is named for rejoin only if it is known to be t
         server.facts.timeline = id == 0 ? 1 : 2;
     }
     ha::cluster_record record{.primary = 0, .has_history = true, .timeline = 1};
-    const auto named = [&] { return find_extra_primaries(seen, record).at(0).node; };
-    CHECK(named() == -1);
+    const auto node_to_rejoin = [&] { return find_extra_primaries(seen, record).at(0).node; };
+    CHECK(node_to_rejoin() == -1);
     SECTION("a switchover has fenced it")
     {
         seen.servers[0].facts.fenced_timeline = 1;
-        CHECK(named() == 0);
+        CHECK(node_to_rejoin() == 0);
         CHECK(codes_of(find_extra_primaries(seen, record)) == "former_primary");
     }
     SECTION("a failover has replaced it")
     {
         record.primary = 1;
         record.timeline = 2;
-        CHECK(named() == 0);
+        CHECK(node_to_rejoin() == 0);
     }
     SECTION("it was promoted beside the primary")
     {
         record.edit(1).history = ha::node_history::diverged;
-        CHECK(named() == 1);
+        CHECK(node_to_rejoin() == 1);
     }
 }
 

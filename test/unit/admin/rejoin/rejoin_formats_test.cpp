@@ -87,28 +87,30 @@ TEST_CASE("rejoin changes only the address in an existing primary_conninfo")
                                  {"recovery_target_timeline", "latest"},
                                  {"restore_command", ""}};
     options requested;
-    const auto wanted = [&](const char* conninfo) {
+    const auto standby_settings_from = [&](const char* conninfo) {
         current["primary_conninfo"] = conninfo;
         return make_standby_settings(current, requested, {{"user", "admin"}}, {"new", 5432}, "db1");
     };
-    const auto sender = [&](const char* conninfo) {
+    const auto upstream_kind_for = [&](const char* conninfo) {
         return find_upstream(
-            current, wanted(conninfo),
+            current, standby_settings_from(conninfo),
             {{{"new", 5432}, "", true, true}, {{"up", 5432}, "", true}, {{"down", 5432}}});
     };
-    CHECK(format_conninfo(wanted("").conninfo) ==
+    CHECK(format_conninfo(standby_settings_from("").conninfo) ==
           "application_name=db1 host=new port=5432 user=admin");
-    CHECK(format_conninfo(wanted("postgres://r:a%20b@old:1?hostaddr=::1").conninfo) ==
-          "host=new password='a b' port=5432 user=r");
-    CHECK(sender("host=new") == upstream::primary);
-    CHECK(sender("host=up") == upstream::other);
-    CHECK(sender("host=new port=1") == upstream::other);
-    CHECK(sender("host=down") == upstream::none);
-    CHECK(sender("pgtorii_sealed=7 host=new") == upstream::none);
-    CHECK(wanted("pgtorii_sealed=7 postgres://r@old").conninfo == wanted("user=r").conninfo);
+    CHECK(
+        format_conninfo(standby_settings_from("postgres://r:a%20b@old:1?hostaddr=::1").conninfo) ==
+        "host=new password='a b' port=5432 user=r");
+    CHECK(upstream_kind_for("host=new") == upstream::primary);
+    CHECK(upstream_kind_for("host=up") == upstream::other);
+    CHECK(upstream_kind_for("host=new port=1") == upstream::other);
+    CHECK(upstream_kind_for("host=down") == upstream::none);
+    CHECK(upstream_kind_for("pgtorii_sealed=7 host=new") == upstream::none);
+    CHECK(standby_settings_from("pgtorii_sealed=7 postgres://r@old").conninfo ==
+          standby_settings_from("user=r").conninfo);
     requested.replication_user = "other";
-    CHECK_FALSE(wanted("user=r password=x").conninfo.contains("password"));
-    CHECK(sender("host=new") == upstream::none);
+    CHECK_FALSE(standby_settings_from("user=r password=x").conninfo.contains("password"));
+    CHECK(upstream_kind_for("host=new") == upstream::none);
 }
 
 TEST_CASE("A login taken from another server keeps this server's name and TLS mode")

@@ -22,14 +22,15 @@ struct after_failover {
                           .position = 4 * segment + 8,
                           .segments = {{2, 3 * segment}, {2, 4 * segment}}};
 
-    action chosen(permissions permitted = {}) const
+    action chosen_action(permissions permitted = {}) const
     {
         return decide(local, primary, permitted).what;
     }
     bool forbids_start() const { return decide(local, primary, {}).forbids_start; }
     bool needs_base_backup() const
     {
-        return chosen() == action::refuse && chosen({true, false}) == action::base_backup;
+        return chosen_action() == action::refuse &&
+               chosen_action({true, false}) == action::base_backup;
     }
     void make_current_standby()
     {
@@ -44,19 +45,19 @@ struct after_failover {
 
 TEST_CASE_METHOD(after_failover, "rejoin rewinds only data that depends on WAL past the fork")
 {
-    CHECK(chosen({true, true}) == action::follow);
+    CHECK(chosen_action({true, true}) == action::follow);
     CHECK(forbids_start());
     local.control.state = server_state::crashed;
-    CHECK(chosen() == action::follow);
+    CHECK(chosen_action() == action::follow);
     local.has_wal_past_fork = true;
-    CHECK(chosen({true, true}) == action::rewind);
+    CHECK(chosen_action({true, true}) == action::rewind);
     local.control.state = server_state::in_recovery;
     local.is_standby = true;
     local.sender = upstream::primary;
-    CHECK(chosen() == action::follow);
+    CHECK(chosen_action() == action::follow);
     CHECK_FALSE(forbids_start());
     local.control.position += 8;
-    CHECK(chosen() == action::rewind);
+    CHECK(chosen_action() == action::rewind);
     CHECK(forbids_start());
 }
 
@@ -64,13 +65,13 @@ TEST_CASE_METHOD(after_failover, "rejoin leaves a working standby alone, also a 
 {
     local.is_standby = true;
     local.sender = upstream::other;
-    CHECK(chosen() == action::follow);
+    CHECK(chosen_action() == action::follow);
     make_current_standby();
-    CHECK(chosen() == action::nothing);
+    CHECK(chosen_action() == action::nothing);
     local.sender = upstream::none;
-    CHECK(chosen() == action::follow);
+    CHECK(chosen_action() == action::follow);
     local.sender = upstream::primary;
-    CHECK(chosen() == action::nothing);
+    CHECK(chosen_action() == action::nothing);
     primary.segments.erase({2, 3 * segment});
     CHECK(needs_base_backup());
     CHECK_FALSE(forbids_start());
@@ -82,7 +83,7 @@ TEST_CASE_METHOD(after_failover, "rejoin leaves a working standby alone, also a 
     {
         local.has_archive = true;
     }
-    CHECK(chosen() == action::nothing);
+    CHECK(chosen_action() == action::nothing);
 }
 
 TEST_CASE_METHOD(after_failover, "rejoin needs a base backup if pg_rewind cannot work")
@@ -151,17 +152,17 @@ TEST_CASE_METHOD(after_failover, "rejoin protects a server that may have the lat
         local.control.system_identifier = 8;
         on_request = action::refuse;
     }
-    CHECK(chosen({true, false}) == action::refuse);
+    CHECK(chosen_action({true, false}) == action::refuse);
     CHECK_FALSE(forbids_start());
-    CHECK(chosen({true, true}) == on_request);
+    CHECK(chosen_action({true, true}) == on_request);
 }
 
 TEST_CASE_METHOD(after_failover, "rejoin repeats pg_rewind only if its earlier writes are valid")
 {
     local.interrupted_run = journal{.source = primary.identity(), .boot_id = "boot"};
-    CHECK(chosen() == action::finish);
+    CHECK(chosen_action() == action::finish);
     local.interrupted_run->condition = data_condition::rewinding;
-    CHECK(chosen() == action::rewind);
+    CHECK(chosen_action() == action::rewind);
     SECTION("a power failure")
     {
         local.boot_id = "other";

@@ -25,7 +25,7 @@ TEST_CASE("The WAL of a standby is judged by its page headers, and cut at the fo
     };
     write({1, 0x100}, 0x100);
     write({1, 0x200}, 0x200);
-    write({1, 0x300}, 0);  // kept for reuse
+    write({1, 0x300}, 0);  // a recycled segment, with a stale page address
     CHECK(wal.segments() == wal_segments{{1, 0x100}, {1, 0x200}});
     CHECK(wal.continues_past({1, 0x180}));
     CHECK(wal.continues_past({1, 0x200}));

@@ -32,7 +32,7 @@ config::pcp_users users_of(std::string_view name, std::string_view password)
     return users;
 }
 
-std::string basic(std::string_view text)
+std::string basic_auth_header(std::string_view text)
 {
     return "Basic " +
            pgtorii::to_base64({reinterpret_cast<const unsigned char*>(text.data()), text.size()});
@@ -96,23 +96,23 @@ TEST_CASE("A malformed or oversized HTTP request is refused")
 TEST_CASE("REST credentials determine the access level")
 {
     config::settings settings;
-    const auto right_of = [&](const std::string& credentials) {
+    const auto identity_for_header = [&](const std::string& credentials) {
         return authenticate_client(credentials, settings,
                                    [] { return users_of("anna", "pass:word"); });
     };
-    CHECK(right_of("").access == web_access_level::none);
-    CHECK_FALSE(right_of("").is_denied);
-    CHECK(right_of(basic("anna:pass:word")).access == web_access_level::act);
-    CHECK(right_of(basic("anna:pass:word")).name == "anna");
+    CHECK(identity_for_header("").access == web_access_level::none);
+    CHECK_FALSE(identity_for_header("").is_denied);
+    CHECK(identity_for_header(basic_auth_header("anna:pass:word")).access == web_access_level::act);
+    CHECK(identity_for_header(basic_auth_header("anna:pass:word")).name == "anna");
     for (const auto* const wrong : {"anna:", "anna:pass", "anna", ":", "bob:pass:word", ""})
-        CHECK(right_of(basic(wrong)).is_denied);
-    CHECK(right_of("Bearer ").is_denied);  // there are no tokens
+        CHECK(identity_for_header(basic_auth_header(wrong)).is_denied);
+    CHECK(identity_for_header("Bearer ").is_denied);  // no token is configured
     settings.rest_read_token = "r";
     settings.rest_act_token = "a";
-    CHECK(right_of("Bearer r").access == web_access_level::read);
-    CHECK(right_of("bearer  a").access == web_access_level::act);
-    CHECK(right_of("Bearer ra").is_denied);
-    CHECK(right_of("Digest a").is_denied);
+    CHECK(identity_for_header("Bearer r").access == web_access_level::read);
+    CHECK(identity_for_header("bearer  a").access == web_access_level::act);
+    CHECK(identity_for_header("Bearer ra").is_denied);
+    CHECK(identity_for_header("Digest a").is_denied);
 }
 
 TEST_CASE("An HTTP request matches its route, or gets 404 or 405")

@@ -169,7 +169,7 @@ TEST_CASE("A value that is not valid UTF-8 is reported")
 
 TEST_CASE("Unambiguous syntax that Pgpool-II tolerates is accepted with a warning")
 {
-    const auto taken = [](const char* text) {
+    const auto settings_despite_warning = [](const char* text) {
         const auto outcome = load_text("f", text);
         INFO(text);
         INFO(remarks(outcome));
@@ -177,13 +177,15 @@ TEST_CASE("Unambiguous syntax that Pgpool-II tolerates is accepted with a warnin
         CHECK_FALSE(outcome.has_errors());
         return outcome.values;
     };
-    CHECK(taken("log_statement = all").log_statement);
-    CHECK(taken("log_statement = \"ON\"").log_statement);
-    CHECK(taken("log_statement = \"on\" # all of them\n").log_statement);
-    CHECK(taken("authentication_timeout = 30 s").authentication_timeout.count() == 30);
-    CHECK(taken("health_check_period = 30 s").health_check_period.count() == 30);
-    CHECK(taken("other_pgpool_port0 =\nport = 5555").port == 5555);
-    CHECK(taken("authentication_timeout = 30 s\nport = 5555").port == 5555);
+    CHECK(settings_despite_warning("log_statement = all").log_statement);
+    CHECK(settings_despite_warning("log_statement = \"ON\"").log_statement);
+    CHECK(settings_despite_warning("log_statement = \"on\" # all of them\n").log_statement);
+    CHECK(
+        settings_despite_warning("authentication_timeout = 30 s").authentication_timeout.count() ==
+        30);
+    CHECK(settings_despite_warning("health_check_period = 30 s").health_check_period.count() == 30);
+    CHECK(settings_despite_warning("other_pgpool_port0 =\nport = 5555").port == 5555);
+    CHECK(settings_despite_warning("authentication_timeout = 30 s\nport = 5555").port == 5555);
 }
 
 TEST_CASE("Secrets never appear in a diagnostic")

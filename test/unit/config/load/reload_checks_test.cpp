@@ -7,7 +7,7 @@ using Catch::Contains;
 
 namespace {
 
-/// Returns the errors of a reload. Both texts follow the lines of node 0.
+/// Returns the errors of a reload. Both texts are appended to a line that defines node 0.
 std::string reload_errors(const std::string& before, const std::string& after)
 {
     const auto file_with = [](const std::string& rest) {

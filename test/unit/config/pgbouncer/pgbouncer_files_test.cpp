@@ -12,14 +12,14 @@ using namespace std::string_literals;
 
 namespace {
 
-ini_file read(const std::string& text, std::map<std::string, std::string> files = {})
+ini_file read_ini_text(const std::string& text, std::map<std::string, std::string> files = {})
 {
     files["/etc/b.ini"] = text;
     return read_ini("/etc/b.ini", memory_files(std::move(files)));
 }
 
-/// Sections, names and values, or the errors.
-std::string shown(const ini_file& file)
+/// Returns the entries as "section/name=value;", or the diagnostics if there are any.
+std::string parse_summary(const ini_file& file)
 {
     std::string text;
     for (const auto& each : file.diagnostics) text += to_text(each) + "\n";
@@ -29,7 +29,7 @@ std::string shown(const ini_file& file)
     return text;
 }
 
-std::string shown(std::string_view connection_string)
+std::string parse_summary(std::string_view connection_string)
 {
     const auto options = parse_connection_string(connection_string);
     if (!options) return "none";
@@ -42,42 +42,46 @@ std::string shown(std::string_view connection_string)
 
 TEST_CASE("A pgbouncer.ini is read as PgBouncer reads it")
 {
-    CHECK(shown(read("; a\n# b\n\n [databases]\n app = host=db1 ; no comment \n*=\n"
-                     "[pgbouncer] listen_port=6432\r\n")) ==
-          "databases/app=host=db1 ; no comment;databases/*=;pgbouncer/listen_port=6432;");
-    CHECK(shown(read("[databases]\n'my app' = dbname=x\n\"it\"\"s\"=\nmy-app.1=\n")) ==
+    CHECK(
+        parse_summary(read_ini_text("; a\n# b\n\n [databases]\n app = host=db1 ; no comment \n*=\n"
+                                    "[pgbouncer] listen_port=6432\r\n")) ==
+        "databases/app=host=db1 ; no comment;databases/*=;pgbouncer/listen_port=6432;");
+    CHECK(parse_summary(
+              read_ini_text("[databases]\n'my app' = dbname=x\n\"it\"\"s\"=\nmy-app.1=\n")) ==
           "databases/my app=dbname=x;databases/it\"s=;databases/my-app.1=;");
-    CHECK(read("[a]\nx=1\n\ny=2").entries[1].line == 4);
+    CHECK(read_ini_text("[a]\nx=1\n\ny=2").entries[1].line == 4);
 }
 
 TEST_CASE("A file that pgbouncer.ini includes continues the current section")
 {
-    const auto file =
-        read("[databases]\n%include more.ini\nb=\n", {{"/etc/more.ini", "a=\n[users]\nc=\n"}});
-    CHECK(shown(file) == "databases/a=;users/c=;users/b=;");
+    const auto file = read_ini_text("[databases]\n%include more.ini\nb=\n",
+                                    {{"/etc/more.ini", "a=\n[users]\nc=\n"}});
+    CHECK(parse_summary(file) == "databases/a=;users/c=;users/b=;");
     CHECK(file.entries[1].file == "/etc/more.ini");
-    CHECK(shown(read("%include /x\n")).starts_with("/etc/b.ini:1: error: could not read \"/x\""));
-    CHECK(shown(read("%include b.ini\n")).find("too many included files") != std::string::npos);
+    CHECK(parse_summary(read_ini_text("%include /x\n"))
+              .starts_with("/etc/b.ini:1: error: could not read \"/x\""));
+    CHECK(parse_summary(read_ini_text("%include b.ini\n")).find("too many included files") !=
+          std::string::npos);
 }
 
 TEST_CASE("A line that PgBouncer refuses is an error without its text")
 {
     for (const auto* text : {"secret\n", "a b=secret\n", "'a=secret\n", "[a\n",
                              "[a]\nx=\x01secret\n", "a=secret\n", "%includesecret\n"}) {
-        const auto file = read(text);
+        const auto file = read_ini_text(text);
         INFO(text);
         CHECK(file.has_errors());
-        CHECK(shown(file).find("secret") == std::string::npos);
+        CHECK(parse_summary(file).find("secret") == std::string::npos);
     }
-    CHECK(read("\xff\xfe[\0a\0"s).has_errors());
+    CHECK(read_ini_text("\xff\xfe[\0a\0"s).has_errors());
 }
 
 TEST_CASE("A connection string is read as PgBouncer reads it")
 {
-    CHECK(shown("").empty());
-    CHECK(shown(" host=a,b  port = 5 ") == "host=a,b;port=5;");
-    CHECK(shown("password='it''s a' user=x") == "password=it's a;user=x;");
-    for (const auto* wrong : {"host", "=a", "a='b", "a b=c"}) CHECK(shown(wrong) == "none");
+    CHECK(parse_summary("").empty());
+    CHECK(parse_summary(" host=a,b  port = 5 ") == "host=a,b;port=5;");
+    CHECK(parse_summary("password='it''s a' user=x") == "password=it's a;user=x;");
+    for (const auto* wrong : {"host", "=a", "a='b", "a b=c"}) CHECK(parse_summary(wrong) == "none");
 }
 
 TEST_CASE("Secrets of userlist.txt become those of pool_passwd")
@@ -108,7 +112,7 @@ TEST_CASE("The parsers of PgBouncer's files survive random bytes")
         std::string text = round % 2 == 0 ? "[databases]\n" : "";
         const auto size = random() % 60;
         for (std::size_t i = 0; i < size; ++i) text += likely[random() % likely.size()];
-        CHECK(read(text).diagnostics.size() <= 101);
+        CHECK(read_ini_text(text).diagnostics.size() <= 101);
         parse_connection_string(text);
         CHECK(read_userlist("u", text).diagnostics.size() <= 100);
     }

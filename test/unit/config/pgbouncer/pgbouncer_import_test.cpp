@@ -17,9 +17,10 @@ using pgtorii::test::memory_files;
 
 namespace {
 
-const std::string users = "\"alice\" \"secret\"\n\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n";
+const std::string userlist_contents =
+    "\"alice\" \"secret\"\n\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n";
 
-struct result {
+struct imported_config {
     settings values;
     std::string text;
     std::string hba;
@@ -31,17 +32,17 @@ pgbouncer_import import_text(const std::string& text, std::vector<std::string> d
                              std::map<std::string, std::string> files = {})
 {
     files["/etc/b.ini"] = text;
-    files.try_emplace("/etc/users", users);
+    files.try_emplace("/etc/users", userlist_contents);
     return import_pgbouncer("/etc/b.ini", {.databases = std::move(databases)},
                             memory_files(std::move(files)));
 }
 
 /// Imports a valid file, and checks that the result loads without diagnostics.
-result imported(const std::string& text, std::vector<std::string> databases = {},
-                std::map<std::string, std::string> files = {})
+imported_config import_valid_ini(const std::string& text, std::vector<std::string> databases = {},
+                                 std::map<std::string, std::string> files = {})
 {
     const auto made = import_text(text, std::move(databases), std::move(files));
-    result shown;
+    imported_config shown;
     for (const auto& each : made.diagnostics) shown.remarks += to_text(each) + "\n";
     INFO(text);
     INFO(made.conf);
@@ -74,12 +75,12 @@ std::string ini_with(const std::string& databases, const std::string& settings =
 
 TEST_CASE("A plain pgbouncer.ini is imported without diagnostics")
 {
-    const auto made = imported(ini_with("app = host=db1\n",
-                                        "listen_addr = *\nlisten_port = 6432\nauth_type = md5\n"
-                                        "pool_mode = transaction\nmax_client_conn = 500\n"
-                                        "default_pool_size = 10\nserver_idle_timeout = 60\n"
-                                        "query_wait_timeout = 0.5\nserver_connect_timeout = 1.5\n"
-                                        "admin_users = alice\nserver_lifetime = 3600\n"));
+    const auto made = import_valid_ini(
+        ini_with("app = host=db1\n", "listen_addr = *\nlisten_port = 6432\nauth_type = md5\n"
+                                     "pool_mode = transaction\nmax_client_conn = 500\n"
+                                     "default_pool_size = 10\nserver_idle_timeout = 60\n"
+                                     "query_wait_timeout = 0.5\nserver_connect_timeout = 1.5\n"
+                                     "admin_users = alice\nserver_lifetime = 3600\n"));
     CHECK(made.remarks.empty());
     const auto& values = made.values;
     CHECK(values.port == 6432);
@@ -103,7 +104,7 @@ TEST_CASE("A plain pgbouncer.ini is imported without diagnostics")
 
 TEST_CASE("PgBouncer's defaults apply to the settings that its file omits")
 {
-    const auto made = imported(ini_with("app =\n"));
+    const auto made = import_valid_ini(ini_with("app =\n"));
     CHECK(made.values.port == 6432);
     CHECK(made.values.listen_addresses.text.empty());
     CHECK(made.values.max_client_connections == 100);
@@ -115,8 +116,8 @@ TEST_CASE("PgBouncer's defaults apply to the settings that its file omits")
 
 TEST_CASE("A database of one name on several servers makes them a cluster")
 {
-    const auto made = imported(ini_with("app = host=db1\napp_ro = host=db2,db3 dbname=app\n"
-                                        "same = host=DB1\nother = host=db9\n"));
+    const auto made = import_valid_ini(ini_with("app = host=db1\napp_ro = host=db2,db3 dbname=app\n"
+                                                "same = host=DB1\nother = host=db9\n"));
     CHECK(made.values.backends.size() == 3);
     CHECK(made.values.backends.at(2).backend_hostname == "db3");
     CHECK(made.values.backend_clustering_mode == clustering_mode::streaming_replication);
@@ -124,9 +125,10 @@ TEST_CASE("A database of one name on several servers makes them a cluster")
     CHECK(made.values.database_alias_list.text == "app_ro:app");
     CHECK(made.values.allowed_database_list.text == "app,app_ro,same");
     CHECK(has(made.remarks, "b.ini:5: warning: database \"other\" is not imported"));
-    const auto other = imported(ini_with("app = host=db1\nother = host=db9\n"), {"other"});
+    const auto other = import_valid_ini(ini_with("app = host=db1\nother = host=db9\n"), {"other"});
     CHECK(other.values.backends.at(0).backend_hostname == "db9");
-    const auto both = imported(ini_with("app = host=db1\nother = host=db9\n"), {"other", "app"});
+    const auto both =
+        import_valid_ini(ini_with("app = host=db1\nother = host=db9\n"), {"other", "app"});
     CHECK(both.values.backends.size() == 2);
     CHECK_FALSE(has(both.remarks, "not imported"));
     CHECK(
@@ -136,14 +138,14 @@ TEST_CASE("A database of one name on several servers makes them a cluster")
 
 TEST_CASE("Addresses of this machine are one server")
 {
-    const auto made = imported(ini_with("a = host=localhost\nb = host=127.0.0.1\nc =\n"));
+    const auto made = import_valid_ini(ini_with("a = host=localhost\nb = host=127.0.0.1\nc =\n"));
     CHECK(made.values.backends.size() == 1);
     CHECK(made.remarks.empty());
 }
 
 TEST_CASE("Pools of databases and users keep their modes and limits")
 {
-    const auto made = imported(
+    const auto made = import_valid_ini(
         "[databases]\napp = host=db1 pool_mode=transaction pool_size=5\n"
         "big = host=db1 pool_size=30 max_db_connections=40\nrest = host=db1\n"
         "* = host=db1 pool_mode=Statement\n[users]\nalice = pool_mode=session "
@@ -161,19 +163,20 @@ TEST_CASE("Pools of databases and users keep their modes and limits")
 
 TEST_CASE("Limits on clients keep their defaults and the names that clients use")
 {
-    const auto made =
-        imported("[databases]\nshop = host=db1 dbname=app max_db_client_connections=5\n"
-                 "[users]\nalice = max_user_client_connections=7\n[pgbouncer]\nauth_file = users\n"
-                 "max_user_client_connections = 9\nmax_db_client_connections = 20\n");
+    const auto made = import_valid_ini(
+        "[databases]\nshop = host=db1 dbname=app max_db_client_connections=5\n"
+        "[users]\nalice = max_user_client_connections=7\n[pgbouncer]\nauth_file = users\n"
+        "max_user_client_connections = 9\nmax_db_client_connections = 20\n");
     CHECK(made.values.user_client_limit_list.text == "alice:7,*:9");
     CHECK(made.values.database_client_limit_list.text == "shop:5,*:20");
 }
 
 TEST_CASE("A PgBouncer setting without an equivalent is reported with an alternative")
 {
-    const auto made = imported(ini_with("app = host=db1 timezone='Europe/Berlin' user=web "
-                                        "password=hidden connect_query='select 1'\n",
-                                        "server_lifetime = 60\nquery_timeout = 5\nnosuch = 1\n"));
+    const auto made =
+        import_valid_ini(ini_with("app = host=db1 timezone='Europe/Berlin' user=web "
+                                  "password=hidden connect_query='select 1'\n",
+                                  "server_lifetime = 60\nquery_timeout = 5\nnosuch = 1\n"));
     for (const auto* each :
          {"b.ini:2: warning: timezone of database \"app\" has no equivalent in pgtorii; hint: Set "
           "it in PostgreSQL: ALTER DATABASE app SET timezone = 'Europe/Berlin'.",
@@ -191,7 +194,7 @@ TEST_CASE("The imported pool_hba.conf accepts the same clients as PgBouncer")
 {
     const auto hba = [](const std::string& settings,
                         std::map<std::string, std::string> files = {}) {
-        return imported(ini_with("app = host=db1\n", settings), {}, std::move(files)).hba;
+        return import_valid_ini(ini_with("app = host=db1\n", settings), {}, std::move(files)).hba;
     };
     const std::string tls = "client_tls_cert_file = c\nclient_tls_key_file = k\n";
     CHECK(has(hba("auth_type = trust\n"), "host all \"alice\",\"bob\" all trust\n"));
@@ -211,30 +214,33 @@ TEST_CASE("The imported pool_hba.conf accepts the same clients as PgBouncer")
 TEST_CASE("Records of auth_hba_file allow no more than they did")
 {
     const std::string last = "local all all md5\n";
-    const auto converted = [&last](const std::string& line, const std::string& settings = "") {
-        const auto hba = imported(ini_with("app = host=db1\n",
-                                           "auth_type = hba\nauth_hba_file = hba\n" + settings),
-                                  {}, {{"/etc/hba", line + "\n" + last}})
-                             .hba;
+    const auto converted_hba_lines = [&last](const std::string& line,
+                                             const std::string& settings = "") {
+        const auto hba =
+            import_valid_ini(
+                ini_with("app = host=db1\n", "auth_type = hba\nauth_hba_file = hba\n" + settings),
+                {}, {{"/etc/hba", line + "\n" + last}})
+                .hba;
         return hba.substr(0, hba.size() - last.size()).substr(hba.find('\n') + 1);
     };
     CHECK(
-        converted("host all eve,bob 10.0.0.0 255.0.0.0 trust") ==
+        converted_hba_lines("host all eve,bob 10.0.0.0 255.0.0.0 trust") ==
         "host all \"bob\" 10.0.0.0 255.0.0.0 trust\nhost all eve,bob 10.0.0.0 255.0.0.0 reject\n");
     for (const std::string line : {"host all all all md5", "host all +adm 127.0.0.1/32 md5",
                                    "host all bob samehost md5", "host all bob 127.0.0.1/8 md5",
                                    "host all bob 10.0.1.0 255.0.0.0 md5", "local samerole all md5"})
-        CHECK(converted(line) == "# " + line + "\n");
-    CHECK(converted("host all +adm all reject") == "host all +adm all reject\n");
-    CHECK(converted("host all all 10.128.0.0/9 md5") == "host all all 10.128.0.0/9 md5\n");
-    CHECK(converted("local all eve password") == "local all eve reject\n");
+        CHECK(converted_hba_lines(line) == "# " + line + "\n");
+    CHECK(converted_hba_lines("host all +adm all reject") == "host all +adm all reject\n");
+    CHECK(converted_hba_lines("host all all 10.128.0.0/9 md5") ==
+          "host all all 10.128.0.0/9 md5\n");
+    CHECK(converted_hba_lines("local all eve password") == "local all eve reject\n");
     const std::string verified = "client_tls_cert_file = c\nclient_tls_key_file = k\n"
                                  "client_tls_sslmode = verify-ca\nclient_tls_ca_file = ca\n";
     for (const std::string kind : {"host", "hostssl"}) {
-        CHECK(converted(kind + " all all ::/0 md5 # why", verified) ==
+        CHECK(converted_hba_lines(kind + " all all ::/0 md5 # why", verified) ==
               "hostssl all all ::/0 md5 clientcert=verify-ca\n");
     }
-    CHECK(converted("hostnossl all all ::/0 md5", verified).starts_with("#"));
+    CHECK(converted_hba_lines("hostnossl all all ::/0 md5", verified).starts_with("#"));
 }
 
 TEST_CASE("An imported name is matched literally, even if it looks like pool_hba.conf syntax")
@@ -252,23 +258,23 @@ TEST_CASE("An imported name is matched literally, even if it looks like pool_hba
     for (const std::string name : {"/", "/o", "/.*", "/(", "/a|o", "/[[.o.]]", "/\\b", "/ö", "+o",
                                    "@o", "all", "o,p", "o#"}) {
         INFO(name);
-        const auto hba = imported(ini_with("app = host=db1\n", "auth_type = trust\n"), {},
-                                  {{"/etc/users", '"' + name + "\" \"secret\"\n"}})
+        const auto hba = import_valid_ini(ini_with("app = host=db1\n", "auth_type = trust\n"), {},
+                                          {{"/etc/users", '"' + name + "\" \"secret\"\n"}})
                              .hba;
         CHECK(is_accepted(hba, "app", name));
         for (const auto& other : {std::string{"o"}, "x" + name, name + "x", name + "\n"})
             CHECK_FALSE(is_accepted(hba, "app", other));
     }
-    const auto hba = imported(ini_with("\"/a\" = auth_user=alice\napp =\n")).hba;
+    const auto hba = import_valid_ini(ini_with("\"/a\" = auth_user=alice\napp =\n")).hba;
     CHECK(is_accepted(hba, "/a", "eve"));
     CHECK_FALSE(is_accepted(hba, "app", "eve"));
 }
 
 TEST_CASE("auth_query authenticates users only for the databases that had an auth_user")
 {
-    CHECK(has(imported(ini_with("a = auth_user=alice\nb =\n")).hba,
+    CHECK(has(import_valid_ini(ini_with("a = auth_user=alice\nb =\n")).hba,
               "host \"a\" all all md5\nlocal all \"alice\",\"bob\" md5\n"));
-    CHECK(has(imported(ini_with("* = auth_user=alice\nb =\n")).hba,
+    CHECK(has(import_valid_ini(ini_with("* = auth_user=alice\nb =\n")).hba,
               "host \"b\" \"alice\",\"bob\" all md5\nlocal \"b\" all reject\n"
               "host \"b\" all all reject\nlocal all all md5\n"));
 }
@@ -278,44 +284,46 @@ TEST_CASE("The result of auth_query in one database grants no access to another"
     const std::string own = "auth_user = alice\nauth_query = SELECT u, p FROM own WHERE u = $1\n";
     for (const auto& text :
          {ini_with("a =\nb =\n", own), ini_with("a = auth_user=alice\nb = auth_user=bob\n")}) {
-        const auto made = imported(text);
+        const auto made = import_valid_ini(text);
         CHECK(has(made.hba, "host \"a\" all all md5\nlocal all \"alice\",\"bob\" md5\n"));
         CHECK(has(made.remarks, "\"b\" accepts only the users in auth_file"));
     }
-    CHECK(imported(ini_with("a =\nb =\n", own + "auth_dbname = a\n")).remarks.empty());
-    CHECK(imported(ini_with("a =\nb =\n", "auth_user = alice\n")).remarks.empty());
+    CHECK(import_valid_ini(ini_with("a =\nb =\n", own + "auth_dbname = a\n")).remarks.empty());
+    CHECK(import_valid_ini(ini_with("a =\nb =\n", "auth_user = alice\n")).remarks.empty());
 }
 
 TEST_CASE(
     "A record of auth_hba_file accepts the users of auth_query in the databases that have them")
 {
-    const auto converted = [](const std::string& databases, const std::string& source,
-                              const std::string& named = "all") {
+    const auto converted_hba_lines = [](const std::string& databases, const std::string& source,
+                                        const std::string& named = "all") {
         const auto hba =
-            imported(ini_with(databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = alice\n"
-                                         "auth_query = SELECT u, p FROM " +
-                                             source + "\n"),
-                     {}, {{"/etc/hba", "local " + named + " all md5\n"}})
+            import_valid_ini(
+                ini_with(databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = alice\n"
+                                    "auth_query = SELECT u, p FROM " +
+                                        source + "\n"),
+                {}, {{"/etc/hba", "local " + named + " all md5\n"}})
                 .hba;
         return hba.substr(hba.find('\n') + 1);
     };
     const std::string only_a =
         "local \"a\" all md5\nlocal all \"alice\",\"bob\" md5\nlocal all all reject\n";
-    CHECK(converted("a =\nb =\n", "s.lookup($1);") == "local all all md5\n");
-    CHECK(converted("a =\nb =\n", "own WHERE u = $1") == only_a);
+    CHECK(converted_hba_lines("a =\nb =\n", "s.lookup($1);") == "local all all md5\n");
+    CHECK(converted_hba_lines("a =\nb =\n", "own WHERE u = $1") == only_a);
     for (const auto* const lines : {"a =\nb = user=bob\n", "a = user=bob\nb =\n",
                                     "a =\nb = auth_user=bob\n", "a =\nb = auth_dbname=b\n"})
-        CHECK(converted(lines, "lookup($1)") == only_a);
-    CHECK(converted("a =\nb =\n", "own WHERE u = $1", "b") ==
+        CHECK(converted_hba_lines(lines, "lookup($1)") == only_a);
+    CHECK(converted_hba_lines("a =\nb =\n", "own WHERE u = $1", "b") ==
           "local b \"alice\",\"bob\" md5\nlocal b all reject\n");
-    CHECK(converted("a =\nb = auth_user=bob\n* =\n", "lookup($1)") ==
+    CHECK(converted_hba_lines("a =\nb = auth_user=bob\n* =\n", "lookup($1)") ==
           "local \"b\" \"alice\",\"bob\" md5\nlocal \"b\" all reject\nlocal all all md5\n");
 }
 
 TEST_CASE("PgBouncer's fallback database does not apply to databases that have their own line")
 {
     const auto values =
-        imported(ini_with("a = host=db1\nb = host=db9\n* = host=db1 dbname=rest user=web\n"))
+        import_valid_ini(
+            ini_with("a = host=db1\nb = host=db9\n* = host=db1 dbname=rest user=web\n"))
             .values;
     CHECK(values.allowed_database_list.empty());
     CHECK(values.denied_database_list.text == "b");
@@ -328,8 +336,9 @@ TEST_CASE("PgBouncer's fallback database does not apply to databases that have t
 TEST_CASE("Connection timeouts and application_name_add_host are imported")
 {
     const auto values =
-        imported(ini_with("a =\n", "tcp_keepidle = 60\ntcp_keepintvl = 5\ntcp_keepcnt = 3\n"
-                                   "tcp_user_timeout = 9000\napplication_name_add_host = 1\n"))
+        import_valid_ini(ini_with("a =\n",
+                                  "tcp_keepidle = 60\ntcp_keepintvl = 5\ntcp_keepcnt = 3\n"
+                                  "tcp_user_timeout = 9000\napplication_name_add_host = 1\n"))
             .values;
     CHECK(values.tcp_keepalives_idle.count() == 60);
     CHECK(values.tcp_keepalives_interval.count() == 5);
@@ -342,10 +351,10 @@ TEST_CASE("Connection timeouts and application_name_add_host are imported")
 
 TEST_CASE("An import reports an sr_check_user without a usable password, and a no-break space")
 {
-    CHECK(has(
-        imported(ini_with("a =\n"), {}, {{"/etc/users", "\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n"}})
-            .remarks,
-        "sr_check_user \"bob\" cannot authenticate"));
+    CHECK(has(import_valid_ini(ini_with("a =\n"), {},
+                               {{"/etc/users", "\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n"}})
+                  .remarks,
+              "sr_check_user \"bob\" cannot authenticate"));
     const auto made = import_text(ini_with("a = host=db1\xC2\xA0port=5433\n"));
     REQUIRE(made.has_errors());
     CHECK(has(made.diagnostics.front().message, "no-break space"));
@@ -354,8 +363,8 @@ TEST_CASE("An import reports an sr_check_user without a usable password, and a n
 TEST_CASE("auth_user and auth_query are imported")
 {
     const auto made =
-        imported(ini_with("app = host=db1\n", "auth_user = bob\n"
-                                              "auth_query = SELECT 'a''b', $1 \\ x\n"));
+        import_valid_ini(ini_with("app = host=db1\n", "auth_user = bob\n"
+                                                      "auth_query = SELECT 'a''b', $1 \\ x\n"));
     CHECK(made.values.auth_query == "SELECT 'a''b', $1 \\ x");
     CHECK(made.values.auth_user == "bob");
     CHECK(made.values.auth_dbname == "app");
@@ -364,7 +373,7 @@ TEST_CASE("auth_user and auth_query are imported")
 
 TEST_CASE("TLS settings for clients and servers are imported")
 {
-    const auto made = imported(ini_with(
+    const auto made = import_valid_ini(ini_with(
         "app = host=db1\n", "client_tls_sslmode = allow\nclient_tls_cert_file = /c\n"
                             "client_tls_key_file = k\nclient_tls_ciphers = HIGH\n"
                             "server_tls_sslmode = verify-full\nclient_tls_protocols = tlsv1.3\n"
@@ -396,7 +405,7 @@ TEST_CASE("A file that PgBouncer rejects is not imported")
 
 TEST_CASE("A value that pgtorii does not accept is omitted and reported")
 {
-    const auto made = imported(ini_with("app =\n", "listen_port = 80\n"));
+    const auto made = import_valid_ini(ini_with("app =\n", "listen_port = 80\n"));
     CHECK(made.values.port == 9999);
     CHECK(has(made.remarks, "b.ini:5: warning: listen_port is not imported"));
 }
@@ -450,14 +459,14 @@ TEST_CASE("An error fails the import however many warnings precede it")
 {
     std::string databases;
     for (int i = 0; i < 300; ++i) databases += "db" + std::to_string(i) + " = connect_query=x\n";
-    CHECK(has(imported(ini_with(databases)).remarks, "too many diagnostics"));
+    CHECK(has(import_valid_ini(ini_with(databases)).remarks, "too many diagnostics"));
     CHECK(import_text(ini_with(databases, "auth_type = any\n")).has_errors());
 }
 
 TEST_CASE("An auth_file that is too large is not imported in part")
 {
-    const auto made =
-        import_text(ini_with("app =\n"), {}, {{"/etc/users", users + std::string(4 << 20, '\n')}});
+    const auto made = import_text(ini_with("app =\n"), {},
+                                  {{"/etc/users", userlist_contents + std::string(4 << 20, '\n')}});
     REQUIRE(made.has_errors());
     CHECK(has(made.diagnostics.front().message, "is larger than 4 MB"));
 }

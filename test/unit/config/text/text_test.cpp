@@ -19,7 +19,7 @@ TEST_CASE("A JSON string is valid UTF-8 on one line, whatever its bytes are")
     CHECK(json_quoted("\xe2\x80\xa8\xe2\x80\xa9") == R"("\u2028\u2029")");
     CHECK(json_quoted("h\xc3\xa9 \xe6\x97\xa5 \xf0\x9f\x90\x98") ==
           "\"h\xc3\xa9 \xe6\x97\xa5 \xf0\x9f\x90\x98\"");
-    // Only the byte that is wrong is lost.
+    // Only the invalid UTF-8 byte is replaced, not the characters around it.
     CHECK(json_quoted("\xc3\xa9\xff\xc3\xa9") == "\"\xc3\xa9\\ufffd\xc3\xa9\"");
     CHECK(json_quoted("cut \xe6\x97") == R"("cut \ufffd\ufffd")");
     CHECK(json_quoted("\xed\xa0\x80\xc0\xaf") == R"("\ufffd\ufffd\ufffd\ufffd\ufffd")");

@@ -13,8 +13,8 @@ using namespace pgtorii::core;
 
 namespace {
 
-/// The answer to a read, as a server gives it.
-std::string answer(std::size_t row_count)
+/// Returns a server's messages for a SELECT, from RowDescription to ReadyForQuery.
+std::string select_reply_with_rows(std::size_t row_count)
 {
     protocol::message_buffer out;
     out.row_description({"a"});
@@ -46,7 +46,7 @@ std::span<const std::byte> bytes_of(const std::string& text)
 
 TEST_CASE("A result is recorded unchanged, wherever it is split")
 {
-    const auto whole = answer(3);
+    const auto whole = select_reply_with_rows(3);
     for (std::size_t cut = 0; cut < whole.size(); ++cut) {
         recording made{"key", 0, {}, whole.size()};
         made.add(bytes_of(whole.substr(0, cut)));

@@ -25,7 +25,8 @@ cached_result result_of(std::string rows, const std::vector<table_versions::poin
     return made;
 }
 
-std::string found(result_store& store, std::string_view key, pgtorii::clock::time_point now = {})
+std::string cached_rows_for(result_store& store, std::string_view key,
+                            pgtorii::clock::time_point now = {})
 {
     std::string rows;
     store.find(0, key, now, [&rows](const cached_result& result) {
@@ -44,15 +45,15 @@ TEST_CASE("A cached result is returned until one of its tables is written")
     const auto b = tables.of("d", "public.b");
     result_store store{{.bytes_max = ample_bytes, .count_max = 10}, 1, 1};
     store.add("key", result_of("rows", {a}));
-    CHECK(found(store, "key") == "rows");
-    CHECK(found(store, "kex").empty());
+    CHECK(cached_rows_for(store, "key") == "rows");
+    CHECK(cached_rows_for(store, "kex").empty());
     b->begin_write();
     b->end_write(0);
-    CHECK(found(store, "key") == "rows");
+    CHECK(cached_rows_for(store, "key") == "rows");
     a->begin_write();
-    CHECK(found(store, "key").empty());
+    CHECK(cached_rows_for(store, "key").empty());
     a->end_write(0);
-    CHECK(found(store, "key").empty());
+    CHECK(cached_rows_for(store, "key").empty());
     CHECK(tables.of("d", "public.a") == a);
     CHECK(tables.of("e", "public.a") != a);
 }
@@ -62,8 +63,10 @@ TEST_CASE("A cached result expires after its lifetime")
     result_store store{
         {.bytes_max = ample_bytes, .count_max = 10, .life_time = std::chrono::seconds{5}}, 1, 1};
     store.add("key", result_of("rows", {}));
-    CHECK(found(store, "key", pgtorii::clock::time_point{std::chrono::seconds{4}}) == "rows");
-    CHECK(found(store, "key", pgtorii::clock::time_point{std::chrono::seconds{5}}).empty());
+    CHECK(cached_rows_for(store, "key", pgtorii::clock::time_point{std::chrono::seconds{4}}) ==
+          "rows");
+    CHECK(
+        cached_rows_for(store, "key", pgtorii::clock::time_point{std::chrono::seconds{5}}).empty());
 }
 
 TEST_CASE("Unused results are evicted first")
@@ -72,17 +75,17 @@ TEST_CASE("Unused results are evicted first")
     result_store store{{.bytes_max = 10'000, .count_max = 100}, 1, 1};
     store.add("used", result_of(rows, {}));
     for (int i = 0; i < 100; ++i) {
-        REQUIRE(found(store, "used") == rows);
+        REQUIRE(cached_rows_for(store, "used") == rows);
         store.add(std::to_string(i), result_of(rows, {}));
         REQUIRE(store.now().bytes <= 10'000);
     }
-    CHECK(found(store, "99") == rows);
-    CHECK(found(store, "1").empty());
+    CHECK(cached_rows_for(store, "99") == rows);
+    CHECK(cached_rows_for(store, "1").empty());
     CHECK(store.now().evicted_count > 90);
     store.add("huge", result_of(std::string(10'000, 'x'), {}));
-    CHECK(found(store, "huge").empty());
+    CHECK(cached_rows_for(store, "huge").empty());
     store.erase("used");
-    CHECK(found(store, "used").empty());
+    CHECK(cached_rows_for(store, "used").empty());
     store.clear();
     CHECK(store.now().count == 0);
     CHECK(store.now().bytes == 0);
@@ -93,11 +96,12 @@ TEST_CASE("An eviction scans few results, even if all are in use")
     constexpr std::size_t count = 1000;
     result_store store{{.bytes_max = 100 * ample_bytes, .count_max = count}, 1, 1};
     for (std::size_t i = 0; i < count; ++i) store.add(std::to_string(i), result_of("row", {}));
-    for (std::size_t i = 0; i < count; ++i) REQUIRE(found(store, std::to_string(i)) == "row");
+    for (std::size_t i = 0; i < count; ++i)
+        REQUIRE(cached_rows_for(store, std::to_string(i)) == "row");
     store.add("new", result_of("row", {}));
-    CHECK(found(store, "new") == "row");
-    CHECK(found(store, "0") == "row");
-    CHECK(found(store, "100").empty());
+    CHECK(cached_rows_for(store, "new") == "row");
+    CHECK(cached_rows_for(store, "0") == "row");
+    CHECK(cached_rows_for(store, "100").empty());
     CHECK(store.now().count == count);
 }
 
@@ -119,7 +123,7 @@ TEST_CASE("The result store agrees with a plain hash map")
             }
             for (int each = 0; each < 40; ++each) {
                 const auto known = model.find(std::to_string(each));
-                REQUIRE(found(store, std::to_string(each)) ==
+                REQUIRE(cached_rows_for(store, std::to_string(each)) ==
                         (known == model.end() ? "" : known->second));
             }
         }

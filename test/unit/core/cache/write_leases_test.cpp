@@ -12,7 +12,8 @@ namespace {
 using pgtorii::core::item_name;
 using pgtorii::core::write_leases;
 
-/// Two writers and a reader with one memcached, in the generation "g".
+/// Three pgtorii processes, two writers and a reader, that share a simulated memcached. "g" is the
+/// cache generation, a part of every item's name.
 struct shared_cache_fixture {
     const std::string first_name = std::string(write_leases::name_bytes, 'a');
     write_leases first{first_name};

@@ -95,7 +95,7 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
                             [] {});
             return !missing.empty() && missing.back().kind == routing::entry_kind::search_path;
         };
-        (void)lacks_path();  // reads the environment
+        (void)lacks_path();  // the first call only caches the entry for roles and schemas
         CHECK(lacks_path());
         CHECK_FALSE(lacks_path());
         keys_to_check("1:1:");

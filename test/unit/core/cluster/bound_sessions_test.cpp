@@ -8,7 +8,7 @@ namespace pgtorii::core::bound_sessions_test {
 
 using namespace std::chrono_literals;
 
-session_facts bound_for(std::string reason, session_activity activity)
+session_facts session_pinned_by(std::string reason, session_activity activity)
 {
     session_facts made;
     made.pid = 7;
@@ -18,7 +18,8 @@ session_facts bound_for(std::string reason, session_activity activity)
     return made;
 }
 
-bound_session judged(const session_facts& session, std::chrono::seconds idle_limit = 0s)
+bound_session switchover_assessment(const session_facts& session,
+                                    std::chrono::seconds idle_limit = 0s)
 {
     return select_bound_sessions({&session, 1}, {.node = 0, .limit = 10s, .terminates = true},
                                  idle_limit)
@@ -27,27 +28,27 @@ bound_session judged(const session_facts& session, std::chrono::seconds idle_lim
 
 TEST_CASE("A transaction blocks a switchover when it is older than the time limit")
 {
-    auto session = bound_for("a transaction", session_activity::idle_in_transaction);
+    auto session = session_pinned_by("a transaction", session_activity::idle_in_transaction);
     session.transaction_time = 9s;
-    CHECK_FALSE(judged(session).is_blocking);
-    CHECK_FALSE(judged(session).is_terminated);
+    CHECK_FALSE(switchover_assessment(session).is_blocking);
+    CHECK_FALSE(switchover_assessment(session).is_terminated);
     session.transaction_time = 60s;
-    CHECK(judged(session).is_blocking);
-    CHECK(judged(session).is_terminated);
-    CHECK(judged(session).reason == "a transaction that began 60 s ago");
+    CHECK(switchover_assessment(session).is_blocking);
+    CHECK(switchover_assessment(session).is_terminated);
+    CHECK(switchover_assessment(session).reason == "a transaction that began 60 s ago");
 }
 
 TEST_CASE("Session state blocks a switchover unless the idle limit ends the session in time")
 {
-    auto session = bound_for("LISTEN", session_activity::idle);
-    CHECK(judged(session).is_blocking);
-    CHECK(judged(session, 30s).is_blocking);
-    CHECK_FALSE(judged(session, 5s).is_blocking);
-    CHECK_FALSE(judged(session, -1s).is_blocking);
+    auto session = session_pinned_by("LISTEN", session_activity::idle);
+    CHECK(switchover_assessment(session).is_blocking);
+    CHECK(switchover_assessment(session, 30s).is_blocking);
+    CHECK_FALSE(switchover_assessment(session, 5s).is_blocking);
+    CHECK_FALSE(switchover_assessment(session, -1s).is_blocking);
     CHECK(select_bound_sessions({&session, 1}, {.node = 1}, 0s).empty());
     session.activity = session_activity::serving;
-    CHECK(judged(session, -1s).is_blocking);
-    CHECK_FALSE(judged(session).is_terminated);
+    CHECK(switchover_assessment(session, -1s).is_blocking);
+    CHECK_FALSE(switchover_assessment(session).is_terminated);
 }
 
 TEST_CASE("Only a session that stays pinned is still suspected of blocking a switchover")
@@ -67,10 +68,10 @@ TEST_CASE("Only a session that stays pinned is still suspected of blocking a swi
 TEST_CASE("A page of sessions with any names fits into a watchdog message")
 {
     const std::string name(10'000, '\xff');
-    auto session = bound_for(name, session_activity::idle);
+    auto session = session_pinned_by(name, session_activity::idle);
     session.login_user = session.login_database = session.client_host = name;
     session.application_name = name;
-    const std::vector page(bound_page_size, judged(session));
+    const std::vector page(bound_page_size, switchover_assessment(session));
     const auto text = encode_bound_page(page);
     CHECK(text.size() <= ha::peer_queries::bytes_max);
     CHECK(decode_bound_page(text) == page);

@@ -17,7 +17,8 @@ using namespace std::chrono_literals;
 
 namespace {
 
-/// The WAL of a primary. An LSN is a number of records, and recovery forgets unlogged IDs.
+/// The WAL of a primary. An LSN is a number of records, and recovery reuses the transaction IDs
+/// that no surviving record has.
 struct wal_model {
     struct record {
         std::uint64_t xid = 0;
@@ -32,7 +33,7 @@ struct wal_model {
     {
         for (; count > 0; --count) records.push_back({.xid = next_xid(), .is_commit = true});
     }
-    void change(std::mt19937& random)
+    void restart_or_fail_over(std::mt19937& random)
     {
         const auto how = random() % 3;
         run.has_streamed = how == 2;
@@ -91,7 +92,7 @@ TEST_CASE("The commit rule is never wrong, and decides after one change of the p
         if (random() % 4 != 0) wal.records.push_back({mark.xid, true, true});
         const auto change_count = random() % 4;
         for (auto left = change_count; left > 0; --left) {
-            wal.change(random);
+            wal.restart_or_fail_over(random);
             wal.run.number = runs.number_of(wal.run);
             wal.commit_others(random() % 5);
         }

@@ -13,7 +13,8 @@ using routing::statement_kind;
 
 namespace {
 
-/// Sends random extended requests to a model of a server, and judges a loss after each message.
+/// Sends random extended requests to a model of a server, and checks after each message what the
+/// client would be told if the connection were lost there.
 class commit_simulation {
 public:
     explicit commit_simulation(unsigned seed) : random_(seed) {}
@@ -25,11 +26,11 @@ public:
         committed_.clear();
         for (auto count = random_() % 4; count > 0; --count) {
             statement();
-            judge(true);
+            check_loss_outcome(true);
         }
-        take(tracker_.before_sync(!is_in_block_ && xid_ != 0));
+        report_xid_if_asked(tracker_.before_sync(!is_in_block_ && xid_ != 0));
         if (!is_in_block_) end(true);
-        judge(false);
+        check_loss_outcome(false);
     }
 
     int resolved_count = 0;
@@ -43,10 +44,11 @@ private:
         routing::statement_facts facts;
         facts.kind = kinds.at(random_() % kinds.size());
         if (facts.kind == commit)
-            take(tracker_.before_commit());
+            report_xid_if_asked(tracker_.before_commit());
         else
             tracker_.note_statement(facts);
-        // The UPDATE finds no row. The unparsed text commits, begins again and writes.
+        // In this model an UPDATE finds no row, so it gets no XID. The unparsed text commits,
+        // begins again and writes.
         auto found = routing::verdict::harmless();
         found.only_reads = !routing::writes_rows(facts);
         tracker_.note_verdict(facts.kind == unparsed ? routing::verdict{} : found);
@@ -55,10 +57,10 @@ private:
         is_in_block_ |= facts.kind == begin || facts.kind == unparsed;
         if (xid_ == 0 && (facts.kind == insert || facts.kind == unparsed)) xid_ = ++last_xid_;
     }
-    void take(commit_tracker::step step)
+    void report_xid_if_asked(commit_tracker::step step)
     {
         if (step == commit_tracker::step::none) return;
-        judge(false);
+        check_loss_outcome(false);
         tracker_.on_mark(core::commit_mark{.xid = xid_});
     }
     void end(bool commits)
@@ -67,7 +69,7 @@ private:
         xid_ = 0;
         is_in_block_ = false;
     }
-    void judge(bool lacks_sync)
+    void check_loss_outcome(bool lacks_sync)
     {
         const auto found = tracker_.judge_loss(lacks_sync);
         if (!found) {
@@ -82,7 +84,7 @@ private:
 
     std::mt19937 random_;
     commit_tracker tracker_;
-    std::vector<std::uint64_t> committed_;  // by the current request
+    std::vector<std::uint64_t> committed_;  // the XIDs that the current request committed
     std::uint64_t xid_ = 0;
     std::uint64_t last_xid_ = 0;
     bool is_in_block_ = false;

@@ -29,7 +29,8 @@ bool has_any(const connection_residue& carried, std::initializer_list<residue> k
     return std::ranges::any_of(kinds, [&carried](residue each) { return carried.has(each); });
 }
 
-/// States the rules a second time, without the table.
+/// Checks how a server connection with this leftover state is shared, reset or closed. It restates
+/// residue_rules, so that a mistake in that table is caught.
 bool follows_rules(const connection_residue& carried)
 {
     using enum residue;

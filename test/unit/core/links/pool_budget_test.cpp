@@ -12,7 +12,7 @@ using namespace pgtorii::core;
 using namespace std::chrono_literals;
 using pgtorii::clock;
 
-/// A budget whose clients record what it decides.
+/// A pool_budget with fake clients that record whether they got a pool slot.
 struct budget_fixture {
     struct client : slot_request {
         enum : std::uint8_t { idle, waiting, holding, rejected } state = idle;
@@ -24,7 +24,7 @@ struct budget_fixture {
     {
         return pools.emplace_back(budget.add_pool(user, database))->primary();
     }
-    void settle()
+    void apply_pending_effects()
     {
         last = std::exchange(budget.pending(), {});
         for (auto* const each : last.granted) static_cast<client*>(each)->state = client::holding;
@@ -38,7 +38,7 @@ struct budget_fixture {
         case pool_budget::outcome::queued: requester.state = client::waiting; break;
         case pool_budget::outcome::refused: requester.state = client::rejected; break;
         }
-        settle();
+        apply_pending_effects();
     }
     client& request_slot(budget_account& of, int worker = 0)
     {
@@ -58,7 +58,7 @@ struct budget_fixture {
             else
                 budget.release(requester.slot);
         }
-        settle();
+        apply_pending_effects();
     }
     ~budget_fixture()
     {
@@ -99,7 +99,8 @@ public:
         }
     }
 
-    /// Holders finish at random and come back at once. Every present waiter must be served.
+    /// Random clients release their pool slots and ask again at once. Every client that is waiting
+    /// now must still get a slot.
     void play_until_all_are_served()
     {
         const auto began = now;
@@ -143,7 +144,7 @@ private:
         if (draw(2) == 0) limits.database_limits["d"] = 1 + draw(2);
         if (draw(2) == 0) limits.node_limits[1] = 1 + draw(2);
         budget.set_limits(limits);
-        settle();
+        apply_pending_effects();
     }
 
     void arrive(std::size_t i, bool is_unauthenticated)

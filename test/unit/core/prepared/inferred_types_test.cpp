@@ -23,20 +23,21 @@ TEST_CASE("Inferred types are read from a complete ParameterDescription")
 {
     using oids = std::vector<std::uint32_t>;
     const auto body = protocol::as_byte_span({"\0\2\0\0\0\x17\0\0\x40\0", 10});
-    const auto learned = [](auto description, const oids& declared, bool have_same_oids) {
+    const auto types_learned_from = [](auto description, const oids& declared,
+                                       bool have_same_oids) {
         inferred_types types;
         types.learn(description, declared, have_same_oids);
         return types;
     };
-    const auto physical = learned(body, {}, true);
-    const auto logical = learned(body, {}, false);
+    const auto physical = types_learned_from(body, {}, true);
+    const auto logical = types_learned_from(body, {}, false);
     CHECK(physical.are_known());
     CHECK(std::ranges::equal(physical.oids(), oids{23, 16384}));
     CHECK(std::ranges::equal(logical.oids(), oids{23, 0}));
     CHECK(physical.hash() != logical.hash());
-    CHECK(learned(body, oids{0, 16384}, false).hash() == physical.hash());
+    CHECK(types_learned_from(body, oids{0, 16384}, false).hash() == physical.hash());
     for (std::size_t size = 0; size < body.size(); ++size)
-        CHECK_FALSE(learned(body.first(size), {}, true).are_known());
+        CHECK_FALSE(types_learned_from(body.first(size), {}, true).are_known());
 }
 
 TEST_CASE("Inferred types are required after a binary value of an undeclared type")

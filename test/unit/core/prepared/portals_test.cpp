@@ -127,7 +127,7 @@ TEST_CASE("Rewinding a part of a request undoes its portal changes")
     CHECK(all.find("c") == nullptr);
 }
 
-/// With a list that is searched for each answer this would take hours.
+/// If each reply caused a linear search of the messages in flight, this test would take hours.
 TEST_CASE("The cost of tracking a portal does not grow with the messages in flight")
 {
     portals all;

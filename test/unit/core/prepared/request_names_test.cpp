@@ -29,8 +29,8 @@ std::uint64_t id_of(const prepared_ptr& found)
 
 const std::string all_names[] = {"", "a", "b", "c"};
 
-std::map<std::string, std::uint64_t> meanings(const request_names& names,
-                                              const prepared_statements& accepted)
+std::map<std::string, std::uint64_t> statement_ids_by_name(const request_names& names,
+                                                           const prepared_statements& accepted)
 {
     std::map<std::string, std::uint64_t> found;
     for (const auto& name : all_names) found[name] = id_of(names.find(name, accepted));
@@ -75,11 +75,11 @@ TEST_CASE("Rewinding a part of a request restores every statement name")
         };
         for (int segment = 0; segment < 5; ++segment) {
             names.begin_segment();
-            const auto before = meanings(names, accepted);
+            const auto before = statement_ids_by_name(names, accepted);
             for (unsigned i = random() % 6; i > 0; --i) change();
             if (random() % 2 == 0) continue;
             names.rewind();
-            REQUIRE(meanings(names, accepted) == before);
+            REQUIRE(statement_ids_by_name(names, accepted) == before);
         }
     }
 }

@@ -36,7 +36,7 @@ message_buffer query(std::string_view sql)
     return out;
 }
 
-message_buffer completed(std::string_view tag, char status)
+message_buffer command_tag_reply(std::string_view tag, char status)
 {
     message_buffer out;
     out.command_complete(tag).ready_for_query(status);
@@ -52,25 +52,25 @@ message_buffer one_row(const std::string& value)
     return out;
 }
 
-conversation a_write()
+conversation write_conversation()
 {
     conversation all;
-    all.push_back(
-        {query("INSERT INTO t VALUES (1)"), "Q", completed("INSERT 0 1", 'I'), "CZ", "08007"});
+    all.push_back({query("INSERT INTO t VALUES (1)"), "Q", command_tag_reply("INSERT 0 1", 'I'),
+                   "CZ", "08007"});
     return all;
 }
 
-conversation a_transaction()
+conversation transaction_conversation()
 {
     conversation all;
-    all.push_back({query("BEGIN"), "Q", completed("BEGIN", 'T'), "CZ", "40001"});
-    all.push_back(
-        {query("INSERT INTO t VALUES (1)"), "Q", completed("INSERT 0 1", 'T'), "CZ", "40001"});
-    all.push_back({query("COMMIT"), "Q", completed("COMMIT", 'I'), "CZ", "08007"});
+    all.push_back({query("BEGIN"), "Q", command_tag_reply("BEGIN", 'T'), "CZ", "40001"});
+    all.push_back({query("INSERT INTO t VALUES (1)"), "Q", command_tag_reply("INSERT 0 1", 'T'),
+                   "CZ", "40001"});
+    all.push_back({query("COMMIT"), "Q", command_tag_reply("COMMIT", 'I'), "CZ", "08007"});
     return all;
 }
 
-conversation a_prepared_write()
+conversation prepared_write_conversation()
 {
     message_buffer sent;
     sent.parse("", "INSERT INTO t VALUES (1)").bind("", "").execute("").sync();
@@ -81,7 +81,7 @@ conversation a_prepared_write()
     return all;
 }
 
-conversation reads()
+conversation read_conversation()
 {
     conversation all;
     // If the cluster had another server, the read would be retried there.
@@ -119,8 +119,8 @@ void answer_reset_queries(session_fixture& fixture)
     }
 }
 
-const std::vector<conversation (*)()> all_conversations{a_write, a_transaction, a_prepared_write,
-                                                        reads};
+const std::vector<conversation (*)()> all_conversations{
+    write_conversation, transaction_conversation, prepared_write_conversation, read_conversation};
 
 }  // namespace
 

@@ -31,18 +31,20 @@ public:
         send_from(sender, sent);
         advance();
     }
+    /// Starts a transaction whose BEGIN pgtorii answers itself, and has not sent to a server yet.
     void defer_begin()
     {
         while (!session.transaction.may_defer_begin()) {
             begin_transaction();
-            serve("COMMIT", completed("COMMIT"));
+            serve("COMMIT", completion_reply("COMMIT"));
         }
         play(client, query("BEGIN"));
         REQUIRE(client.received() == "C Z(T)");
         REQUIRE(primary.received().empty());
-        REQUIRE(placed() == placement::deferred);
+        REQUIRE(current_placement() == placement::deferred);
     }
-    placement placed() const { return session.transaction.placement(); }
+    /// Returns where the client's transaction is: on the primary, deferred, lost, and so on.
+    placement current_placement() const { return session.transaction.placement(); }
 
 private:
     runtime::task<bool> current_;

@@ -132,7 +132,8 @@ protected:
     }
     ~worker_fixture() = default;
 
-    /// Puts an idle connection to `server` into the pool, so that no login is played.
+    /// Puts an idle connection to `server` into the pool, so that the test need not simulate a
+    /// server login.
     void add_idle_connection(peer& server, int node)
     {
         auto made = links_.make(pool_, node);
@@ -154,7 +155,7 @@ protected:
         }
     };
 
-    static config::settings quick_settings(const std::string& text = {})
+    static config::settings settings_without_failover_hold(const std::string& text = {})
     {
         auto quick = config::load_text("pgpool.conf", text).values;
         quick.failover_hold_timeout = std::chrono::seconds{0};
@@ -232,7 +233,7 @@ protected:
 /// Runs whole sessions on a worker thread, with one server that the test plays.
 class session_fixture : worker_fixture {
 public:
-    explicit session_fixture(config::settings values = quick_settings())
+    explicit session_fixture(config::settings values = settings_without_failover_hold())
         : worker_fixture(std::move(values), 1),
           thread_([this] { loop_.run(); })
     {
@@ -269,7 +270,9 @@ public:
             std::this_thread::sleep_for(std::chrono::milliseconds{10});
         return is_over();
     }
+    /// Returns the number of idle server connections in the pool.
     std::size_t parked_count() const { return links_.parked_count(); }
+    /// Returns whether the only pool slot is free.
     bool has_free_turn() const { return links_.has_free_turn(*pool_); }
 
     peer client;

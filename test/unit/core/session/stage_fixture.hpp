@@ -27,21 +27,21 @@ inline messages query(std::string_view sql)
     return messages{}.query(sql);
 }
 /// Parse, Bind and Execute, without a Sync.
-inline messages execution(std::string_view sql)
+inline messages parse_bind_execute(std::string_view sql)
 {
     return messages{}.parse("", sql).bind("", "").execute("");
 }
-inline messages completed(std::string_view tag, char status = 'I')
+inline messages completion_reply(std::string_view tag, char status = 'I')
 {
     return messages{}.command_complete(tag).ready_for_query(status);
 }
-inline messages failed(const std::string& sqlstate, char status = 'I')
+inline messages error_and_ready(const std::string& sqlstate, char status = 'I')
 {
     return messages{}
         .error_response({.sqlstate = sqlstate, .message = "no"})
         .ready_for_query(status);
 }
-/// The beginning of a result.
+/// A RowDescription and one DataRow, without CommandComplete.
 inline messages row(const std::string& value)
 {
     return messages{}.row_description({"column"}).data_row(std::span{&value, 1});
@@ -52,12 +52,13 @@ inline messages one_row(const std::string& value, char status = 'I')
 }
 
 /// A session that has logged in, with a primary and a standby. The test plays all three peers, and
-/// runs the worker on its own thread. The worker's clock is stopped.
+/// runs the worker on the test's thread. The worker's clock is stopped.
 class stage_fixture : worker_fixture {
 public:
     /// With `trust` no request waits for the catalog, which would need a connection of its own.
     explicit stage_fixture(const std::string& parameters = {})
-        : worker_fixture(quick_settings("pin_unknown_functions = trust\n" + parameters), 2)
+        : worker_fixture(
+              settings_without_failover_hold("pin_unknown_functions = trust\n" + parameters), 2)
     {
         loop_.stop();  // from now on run() only resumes what is ready
         add_idle_connection(primary, primary_node);
@@ -126,7 +127,8 @@ public:
         return task.take();
     }
 
-    // Each of these takes a new request through the stages up to the one in its name.
+    // A request passes the stages read, analyze, route, check out, send and relay. Each function
+    // below takes a new request through them, up to the stage in its name.
     const unit& read(const messages& sent)
     {
         send_from(client, sent);
@@ -157,13 +159,13 @@ public:
     }
     void relay(const messages& sent) { relay_from(send(sent)); }
 
-    /// Starts the relay of a request that has been sent. It goes on whenever the session reacts.
+    /// Starts relaying the replies on this server connection. Each react() continues that.
     void relay_from(server_link& link)
     {
         relayed = {&link};
         relay_ = start(relay_to_end());
     }
-    /// Ends a request whose relay is over.
+    /// Finishes a request after the relay of the server's replies has stopped.
     runtime::task<request_outcome> end_request()
     {
         result_of(relay_);
@@ -180,7 +182,7 @@ public:
         REQUIRE(run(end_request()) == request_outcome::answered);
         (void)client.received();
     }
-    void begin_transaction() { serve("BEGIN", completed("BEGIN", 'T')); }
+    void begin_transaction() { serve("BEGIN", completion_reply("BEGIN", 'T')); }
 
     peer client;
     peer primary;

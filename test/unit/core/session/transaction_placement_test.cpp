@@ -15,6 +15,7 @@ namespace pgtorii::core::stage_test {
 
 namespace {
 
+/// Returns the locations that a client's transaction can reach from `from` by one event.
 std::set<placement> successors(placement from)
 {
     std::set<placement> found;
@@ -47,13 +48,13 @@ TEST_CASE_METHOD(loop_fixture, "A deferred BEGIN reaches the primary only when i
         play(client, query("COMMIT"));
         CHECK(client.received() == "C Z(I)");
         CHECK(primary.received().empty());
-        CHECK(placed() == placement::none);
+        CHECK(current_placement() == placement::none);
     }
     SECTION("a write carries it")
     {
         play(client, query(a_write));
         CHECK(primary.received() == "P B E Q(DELETE FROM t)");
-        CHECK(placed() == placement::on_primary);
+        CHECK(current_placement() == placement::on_primary);
     }
     SECTION("a pause of the client sends it")
     {
@@ -61,9 +62,9 @@ TEST_CASE_METHOD(loop_fixture, "A deferred BEGIN reaches the primary only when i
         advance_time(fixed_limits.deferred_begin);
         advance();
         CHECK(primary.received() == "Q(BEGIN)");
-        play(primary, completed("BEGIN", 'T'));
+        play(primary, completion_reply("BEGIN", 'T'));
         CHECK(client.received().empty());
-        CHECK(placed() == placement::on_primary);
+        CHECK(current_placement() == placement::on_primary);
     }
 }
 
@@ -72,19 +73,19 @@ TEST_CASE_METHOD(loop_fixture,
 {
     const bool has_written = GENERATE(false, true);
     play(client, query("BEGIN"));
-    play(primary, completed("BEGIN", 'T'));
+    play(primary, completion_reply("BEGIN", 'T'));
     if (has_written) {
         play(client, query(a_write));
-        play(primary, completed("DELETE 1", 'T'));
+        play(primary, completion_reply("DELETE 1", 'T'));
     }
     (void)client.received();
     disconnect(primary);
     advance();
-    CHECK(placed() == (has_written ? placement::lost : placement::displaced));
+    CHECK(current_placement() == (has_written ? placement::lost : placement::displaced));
     CHECK(client.received().empty());
     play(client, query(has_written ? "COMMIT" : "ROLLBACK"));
     CHECK(client.received() == (has_written ? "E(40001) Z(I)" : "C Z(I)"));
-    CHECK(placed() == placement::none);
+    CHECK(current_placement() == placement::none);
 }
 
 TEST_CASE("With resolve_commits, COMMIT is withheld until the transaction ID and LSN have arrived")
@@ -94,7 +95,7 @@ TEST_CASE("With resolve_commits, COMMIT is withheld until the transaction ID and
     (void)fixture.run(fixture.session.lease.obtain(primary_node, false, false));
     fixture.session.lease.main_connection()->run = std::make_unique<primary_run>();
     fixture.play(fixture.client, query("BEGIN"));
-    fixture.play(fixture.primary, completed("BEGIN", 'T'));
+    fixture.play(fixture.primary, completion_reply("BEGIN", 'T'));
     fixture.session.work->commit.note_verdict({});  // a statement that may write
     (void)fixture.primary.received();
     fixture.play(fixture.client, query("COMMIT"));

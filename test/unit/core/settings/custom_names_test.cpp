@@ -72,43 +72,44 @@ TEST_CASE("A computed name of a session-level setting is private to its session"
 TEST_CASE("The custom setting names that a server connection lacks are defined there")
 {
     auto session = names_set_by("SET a.b = 1; SET c.d = 1");
-    auto link = names_set_by("SET c.d = 1; SET e.f = 1");
-    CHECK_FALSE(link.is_subset_of(session));
-    CHECK(link.statement_for(session) == "SELECT pg_catalog.set_config('a.b', '', true)");
+    auto names_on_connection = names_set_by("SET c.d = 1; SET e.f = 1");
+    CHECK_FALSE(names_on_connection.is_subset_of(session));
+    CHECK(names_on_connection.statement_for(session) ==
+          "SELECT pg_catalog.set_config('a.b', '', true)");
     CHECK(custom_names{}.statement_for(session) ==
           "SELECT pg_catalog.set_config('a.b', '', true), pg_catalog.set_config('c.d', '', true)");
     session.add_all(names_set_by("SELECT set_config($1, '1', true)"));
-    link.add_known(session);
-    CHECK(link.statement_for(session).empty());
-    CHECK(link == names_set_by("SET a.b = 1; SET c.d = 1; SET e.f = 1"));
+    names_on_connection.add_known(session);
+    CHECK(names_on_connection.statement_for(session).empty());
+    CHECK(names_on_connection == names_set_by("SET a.b = 1; SET c.d = 1; SET e.f = 1"));
 }
 
 TEST_CASE("A statement that runs no user code cannot reveal which custom settings are defined")
 {
-    const auto is_blind = [](std::string_view sql, bool has_begun) {
+    const auto cannot_see_custom_names = [](std::string_view sql, bool has_begun) {
         return ignores_custom_names(*pgtorii::routing::analyze(sql, {}), has_begun);
     };
     for (const char* sql : {"BEGIN", "COMMIT", "SET LOCAL app.tenant = '1'", "SHOW work_mem", "",
                             "SELECT set_config('app.tenant', '1', true)"}) {
         INFO(sql);
-        CHECK(is_blind(sql, false));
-        CHECK(is_blind(sql, true));
+        CHECK(cannot_see_custom_names(sql, false));
+        CHECK(cannot_see_custom_names(sql, true));
     }
     // In a transaction, these depend on its start time or snapshot, which another BEGIN would
     // change.
     for (const char* sql : {"SELECT version()", "SELECT oid, typname FROM pg_type", "DISCARD ALL",
                             "COMMIT AND CHAIN", "SAVEPOINT a"}) {
         INFO(sql);
-        CHECK(is_blind(sql, false));
-        CHECK_FALSE(is_blind(sql, true));
+        CHECK(cannot_see_custom_names(sql, false));
+        CHECK_FALSE(cannot_see_custom_names(sql, true));
     }
     for (const char* sql :
          {"SELECT current_setting('app.tenant', true)", "SHOW app.tenant", "SELECT * FROM t",
           "SELECT mine()", "INSERT INTO t VALUES (1)", "BEGIN; SELECT * FROM t", "EXECUTE p",
           "LOCK t", "SELECT nextval('s')", "CALL p()", "SELEC"}) {
         INFO(sql);
-        CHECK_FALSE(is_blind(sql, false));
-        CHECK_FALSE(is_blind(sql, true));
+        CHECK_FALSE(cannot_see_custom_names(sql, false));
+        CHECK_FALSE(cannot_see_custom_names(sql, true));
     }
 }
 

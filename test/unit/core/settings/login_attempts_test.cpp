@@ -13,7 +13,7 @@ namespace {
 using namespace pgtorii;
 using core::login_attempts;
 
-/// A row of the login query.
+/// Supplies a DataRow to the query that pgtorii runs after it has logged in to a server.
 void feed_login_row(core::login_query& query, std::initializer_list<std::string_view> fields)
 {
     std::string body{'\0', '\3'};

@@ -10,7 +10,7 @@ using pgtorii::core::settings_between;
 
 namespace {
 
-/// Written with | for \x01 and ~ for \x02.
+/// Compares two snapshots of settings, in which | and ~ stand for the separators \x01 and \x02.
 std::vector<found_setting> changes_between(std::string expected, std::string found)
 {
     for (auto* const snapshot : {&expected, &found}) {

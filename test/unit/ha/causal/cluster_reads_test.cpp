@@ -1,4 +1,4 @@
-// The sampler with causal_reads = cluster.
+// Tests how the servers' LSNs are polled with causal_reads = cluster.
 
 #include "ha/causal/causal_sampler.hpp"
 
@@ -16,9 +16,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
-/// A sampler of a primary (node 0) and a standby (node 1).
-struct sampled_pair {
-    sampled_pair()
+/// A causal_sampler that polls the LSNs of a primary (node 0) and a standby (node 1).
+struct lsn_sampler_fixture {
+    lsn_sampler_fixture()
     {
         settings.backend_clustering_mode = config::clustering_mode::streaming_replication;
         settings.causal_reads = config::causality::cluster;
@@ -32,6 +32,7 @@ struct sampled_pair {
         sampler.on_view(view);
     }
 
+    /// Begins a client's read. Returns its ticket, a number that only later LSN samples cover.
     std::uint64_t read()
     {
         const auto ticket = board.next_ticket();
@@ -94,7 +95,7 @@ struct transaction_model {
 
 TEST_CASE("Reads that arrive during an LSN query share the next one, which starts at once")
 {
-    sampled_pair fixture;
+    lsn_sampler_fixture fixture;
     CHECK(fixture.board.next_ticket() == 1);
     CHECK_FALSE(fixture.begin_sample(0));
     const auto first = fixture.read();
@@ -113,7 +114,7 @@ TEST_CASE("Reads that arrive during an LSN query share the next one, which start
 
 TEST_CASE("A causal read does not wait for the replay of WAL that has no commits")
 {
-    sampled_pair fixture;
+    lsn_sampler_fixture fixture;
     auto ticket = fixture.read();
     fixture.answer(0, {150, 1, 5, 5});
     fixture.answer(1, {100, 1, 5});
@@ -132,7 +133,7 @@ TEST_CASE("A causal read does not wait for the replay of WAL that has no commits
 
 TEST_CASE("Transaction IDs of another timeline do not show that a standby has caught up")
 {
-    sampled_pair fixture;
+    lsn_sampler_fixture fixture;
     const auto ticket = fixture.read();
     fixture.answer(0, {100, 2, 5, 5});
     fixture.answer(1, {900, 1, 90});
@@ -141,7 +142,7 @@ TEST_CASE("Transaction IDs of another timeline do not show that a standby has ca
 
 TEST_CASE("A standby's lag at the last commit is kept until the next commit")
 {
-    sampled_pair fixture;
+    lsn_sampler_fixture fixture;
     fixture.read();
     fixture.answer(0, {200, 1, 6, 6});
     fixture.now += 300ms;
@@ -159,7 +160,7 @@ TEST_CASE("A standby's lag at the last commit is kept until the next commit")
 
 TEST_CASE("Reads neither wait for nor resample a primary that reports no LSN")
 {
-    sampled_pair fixture;
+    lsn_sampler_fixture fixture;
     CHECK(fixture.board.primary().is_available);
     fixture.read();
     if (GENERATE(false, true))
@@ -176,7 +177,7 @@ TEST_CASE("Reads neither wait for nor resample a primary that reports no LSN")
 
 TEST_CASE("A server that reuses a node ID does not inherit the previous server's LSN")
 {
-    sampled_pair fixture;
+    lsn_sampler_fixture fixture;
     const auto ticket = fixture.read();
     fixture.answer(0, {100, 1, 5, 5});
     fixture.answer(1, {100, 1, 5});
@@ -196,11 +197,12 @@ TEST_CASE("No order of events lets a standby or a cached result miss an acknowle
     for (unsigned seed = 0; seed < 100; ++seed) {
         INFO(seed);
         std::mt19937 random{seed};
-        sampled_pair fixture;
+        lsn_sampler_fixture fixture;
         transaction_model servers;
         std::array<std::optional<std::pair<position_question, wal_position>>, 2> replies;
         std::vector<pending_read> reads;
-        // The commits in the first result that the primary could have given under a snapshot.
+        // By snapshot: the number of commits visible in the oldest result that could be cached
+        // under it.
         std::map<std::uint64_t, std::uint64_t> cached;
         for (int step = 0; step < 400; ++step) {
             fixture.now += 1ms;

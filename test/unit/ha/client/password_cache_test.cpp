@@ -40,7 +40,7 @@ struct password_rotation {
     {
         for (int i = 0; i < count; ++i) attempt(cache.first(key, now), now + 15s);
     }
-    void pass(clock::duration time)
+    void run_cache_for(clock::duration time)
     {
         for (const auto end = now + time; now < end; now += 10ms) {
             for (; !hangs && !running.empty(); running.pop_back()) {
@@ -57,7 +57,7 @@ struct password_rotation {
     void warm_up()
     {
         log_in();
-        pass(1s);
+        run_cache_for(1s);
         logins = 0;
         runs = 0;
     }
@@ -68,7 +68,7 @@ struct password_rotation {
 TEST_CASE_METHOD(password_rotation, "Logins share a run of the password command")
 {
     log_in(100);
-    pass(1s);
+    run_cache_for(1s);
     CHECK(logins == 100);
     CHECK(runs == 1);
     CHECK(!cache.first({"app", "db", 5433}, now));
@@ -80,11 +80,11 @@ TEST_CASE_METHOD(password_rotation, "A password is refreshed at half its lifetim
 {
     warm_up();
     log_in();
-    pass(28s);
+    run_cache_for(28s);
     CHECK(runs == 0);
-    pass(2s);
+    run_cache_for(2s);
     CHECK(runs == 1);
-    pass(10min);
+    run_cache_for(10min);
     CHECK(runs == 1);
     CHECK(!cache.first(key, now));
 }
@@ -97,9 +97,9 @@ TEST_CASE_METHOD(password_rotation,
     {
         on_server = "two";
         log_in(100);
-        pass(4s);
+        run_cache_for(4s);
         stored = "two";
-        pass(1s);
+        run_cache_for(1s);
         CHECK(rejections < 110);
         CHECK(runs < 10);
     }
@@ -107,14 +107,14 @@ TEST_CASE_METHOD(password_rotation,
     {
         stored = "two";
         log_in();
-        pass(30s);
+        run_cache_for(30s);
         log_in();
-        pass(10ms);
+        run_cache_for(10ms);
         log_in(97);
         CHECK(rejections == 1);
         on_server = "two";
         log_in();
-        pass(10ms);
+        run_cache_for(10ms);
         CHECK(runs == 1);
     }
     SECTION("the store changes first, and the old password is unknown")
@@ -122,9 +122,9 @@ TEST_CASE_METHOD(password_rotation,
         key.host = "standby";
         stored = "two";
         log_in(100);
-        pass(3s);
+        run_cache_for(3s);
         on_server = "two";
-        pass(2s);
+        run_cache_for(2s);
     }
     CHECK(logins == 100);
     CHECK(cache.faults(now).empty());
@@ -138,7 +138,7 @@ TEST_CASE_METHOD(password_rotation,
     on_server = "two";
     for (int i = 0; i < 600; ++i) {
         log_in();
-        pass(100ms);
+        run_cache_for(100ms);
     }
     CHECK(errors.size() == 600);
     CHECK(runs < 22);
@@ -146,11 +146,11 @@ TEST_CASE_METHOD(password_rotation,
     REQUIRE(cache.faults(now).size() == 1);
     CHECK(cache.faults(now)[0].failure.empty());
 
-    pass(11s);
+    run_cache_for(11s);
     prints_new_tokens = false;
     stored = "two";
     log_in();
-    pass(100ms);
+    run_cache_for(100ms);
     CHECK(logins == 1);
     CHECK(cache.faults(now).empty());
 }
@@ -163,15 +163,15 @@ TEST_CASE_METHOD(password_rotation, "The last password stays while the command f
     for (int i = 1; i <= 120; ++i) {
         log_in();
         REQUIRE(logins == i);
-        pass(1s);
+        run_cache_for(1s);
     }
     CHECK(runs <= (hangs ? 1 : 25));
     hangs = false;
-    pass(1s);
+    run_cache_for(1s);
     REQUIRE(cache.faults(now).size() == 1);
     CHECK(cache.faults(now)[0].has_usable_password);
     stored = "one";
-    pass(6s);
+    run_cache_for(6s);
     CHECK(cache.faults(now).empty());
 }
 
@@ -180,17 +180,17 @@ TEST_CASE_METHOD(password_rotation, "A login without any password gets the comma
     stored.clear();
     hangs = GENERATE(false, true);
     log_in();
-    pass(hangs ? 16s : 5s);
+    run_cache_for(hangs ? 16s : 5s);
     REQUIRE(errors.size() == 1);
     CHECK_THAT(errors[0], Catch::Contains(hangs ? "not finished" : "is empty"));
 
     // Once the fault is known, a hanging run delays no login.
     hangs = false;
-    pass(1s);
+    run_cache_for(1s);
     hangs = true;
-    pass(8s);
+    run_cache_for(8s);
     log_in();
-    pass(10ms);
+    run_cache_for(10ms);
     CHECK(errors.size() == 2);
 }
 
@@ -198,13 +198,13 @@ TEST_CASE_METHOD(password_rotation, "A reload repeats a running password command
 {
     hangs = true;
     log_in();
-    pass(1s);
+    run_cache_for(1s);
     const bool is_kept = GENERATE(false, true);
     cache.on_reload([is_kept](const auto&) { return is_kept; });
-    pass(1s);
+    run_cache_for(1s);
     CHECK(runs == 1);
     hangs = false;
-    pass(1s);
+    run_cache_for(1s);
     CHECK(runs == (is_kept ? 2 : 1));
     CHECK(errors.empty() == is_kept);
     CHECK((cache.first(key, now) != nullptr) == is_kept);
@@ -219,7 +219,7 @@ TEST_CASE_METHOD(password_rotation, "The password cache limits its entries and i
         ++key.port;
         log_in();
     }
-    pass(1s);
+    run_cache_for(1s);
     CHECK(runs == password_cache::run_count_max);
     CHECK(errors == std::vector<std::string>{"too many runs are pending"});
     CHECK(!cache.first(oldest, now));
@@ -230,7 +230,7 @@ TEST_CASE_METHOD(password_rotation,
 {
     warm_up();
     cache.request(key, {cache.first(key, now), now + 15s, [](const password_answer&) {}}, now);
-    pass(10s);
+    run_cache_for(10s);
     CHECK(cache.faults(now).empty());
     on_server = "two";
     log_in();
@@ -245,10 +245,10 @@ TEST_CASE_METHOD(password_rotation,
     on_server = "two";
     for (int i = 0; i < 2; ++i) {
         log_in();
-        pass(20s);
+        run_cache_for(20s);
     }
     REQUIRE(cache.faults(now).size() == 1);
     stored = "two";
-    pass(20s);
+    run_cache_for(20s);
     CHECK(cache.faults(now).empty());
 }

@@ -63,7 +63,7 @@ public:
         return origins_.size() - 1;
     }
 
-    /// Records that a node acts on the state with this mark.
+    /// Records that a node acts on the state with the serial number `mark`.
     void record_agreement(state_id id, std::uint64_t mark)
     {
         if (may_split_) return;
@@ -137,7 +137,7 @@ private:
 
     std::map<std::uint64_t, int> leaders_;             // by term
     std::map<std::uint64_t, instant> longest_leases_;  // by term
-    std::vector<std::uint64_t> origins_{0};            // by mark
+    std::vector<std::uint64_t> origins_{0};            // by mark: the parent state's mark
     std::map<state_id, std::uint64_t> agreed_;
     std::uint64_t newest_ = 0;  // mark of the last decision that was agreed
     std::vector<instant> leases_;

@@ -71,7 +71,7 @@ TEST_CASE("The same seed gives the same simulation")
     }
 }
 
-// Shows that the simulation can detect mistakes.
+// Shows that the simulation can detect mistakes in the consensus algorithm.
 TEST_CASE("Disabling any rule of the consensus violates an invariant")
 {
     if (is_slow) return;  // finding a violation may take thousands of seeds

@@ -36,7 +36,7 @@ public:
         crash(id);
         start(id);
     }
-    /// Decides on another epoch, as a failover does.
+    /// Makes the leader forbid writes and then increment the epoch, as a failover does.
     void change_epoch()
     {
         const int id = leader();
@@ -334,7 +334,7 @@ TEST_CASE("A failover does not wait for the write grant of a long unresponsive n
     auto closed = three.machine(leader).newest();
     closed.is_closed = true;
     three.decide(leader, closed);
-    three.run_for(second / 2);  // the other node returns its grant
+    three.run_for(second / 2);  // the other node returns its permission to write
     CHECK(three.machine(leader).grants_end() <= three.local(three.at(leader)));
 }
 
@@ -509,7 +509,7 @@ TEST_CASE("The leader decides on the proposal of any watchdog node")
     cluster three{3};
     const int leader = three.leader();
     const int other = (leader + 1) % 3;
-    const auto ask = [&](int id) {
+    const auto submit_proposal = [&](int id) {
         const auto present = three.local(three.at(id));
         const auto number = three.machine(id).propose({.node = 1}, present + 10s, present);
         three.process_output(id);
@@ -524,7 +524,7 @@ TEST_CASE("The leader decides on the proposal of any watchdog node")
     SECTION("accepted, and delivered to the leader once")
     {
         const int from = GENERATE_COPY(as<int>{}, leader, other);
-        const auto number = ask(from);
+        const auto number = submit_proposal(from);
         REQUIRE(three.texts(leader, kind::proposal_received).size() == 1);
         CHECK(three.at(leader).events.back().wanted == proposal{.node = 1});
         answer(from, number, "");
@@ -532,7 +532,7 @@ TEST_CASE("The leader decides on the proposal of any watchdog node")
     }
     SECTION("refused")
     {
-        answer(other, ask(other), "node 1 is the last one");
+        answer(other, submit_proposal(other), "node 1 is the last one");
         CHECK(three.texts(other, kind::proposal_ended) ==
               std::vector{std::string{"node 1 is the last one"}});
     }
@@ -540,7 +540,7 @@ TEST_CASE("The leader decides on the proposal of any watchdog node")
     {
         three.crash(leader);
         three.at(other).is_isolated = true;
-        ask(other);
+        submit_proposal(other);
         three.run_for(10 * second);
         REQUIRE(three.texts(other, kind::proposal_ended).size() == 1);
         CHECK_THAT(three.texts(other, kind::proposal_ended)[0], Catch::StartsWith("no leader"));
@@ -552,7 +552,7 @@ TEST_CASE("A new list of watchdog nodes needs the consent of every node on it")
     cluster four{4};
     four.change_epoch();
     const auto before = four.at(0).config.members;
-    const auto give = [&](int id, watchdog_node_list members) {
+    const auto restart_with_node_list = [&](int id, watchdog_node_list members) {
         four.at(id).config.members = std::move(members);
         four.restart(id);
         four.run_for(3 * election);
@@ -561,20 +561,20 @@ TEST_CASE("A new list of watchdog nodes needs the consent of every node on it")
     {
         const watchdog_node_list after{before.begin(), before.begin() + 3};
         four.crash(3);
-        give(0, after);
+        restart_with_node_list(0, after);
         CHECK_THAT(four.no_vote_reason(0),
                    Catch::StartsWith("the list of watchdog nodes has changed"));
         CHECK(four.leader() < 0);  // two of four are not a quorum
-        give(1, after);
+        restart_with_node_list(1, after);
         CHECK(four.leader() < 0);
-        give(2, after);
+        restart_with_node_list(2, after);
         CHECK(four.leader() >= 0);
         CHECK(four.machine(0).agreed().memory.epoch == 1);
     }
     SECTION("most of them leave")
     {
         for (int id = 1; id < 4; ++id) four.crash(id);
-        give(0, {before[0]});
+        restart_with_node_list(0, {before[0]});
         CHECK_THAT(four.no_vote_reason(0), Catch::Contains("delete their pgtorii_ha"));
         four.run_for(10 * election);
         CHECK(four.leader() < 0);

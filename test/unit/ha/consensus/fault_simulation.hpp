@@ -36,7 +36,7 @@ public:
             require_invariant(now() < end, "I11: all is well again, but for the members");
             run_for(100 * millisecond);
         }
-        for (const auto mark : done_) history_.check_retained(mark);
+        for (const auto mark : answered_marks_) history_.check_retained(mark);
     }
 
 private:
@@ -56,7 +56,7 @@ private:
         int leader;
         int member;
         std::uint64_t number;
-        std::uint64_t mark;  // of the state that contains the proposal; 0 if none does yet
+        std::uint64_t mark;  // serial number of the state with the proposal; 0 if none yet
     };
 
     static std::vector<consensus_config> choose_configs(std::uint64_t seed);
@@ -68,8 +68,8 @@ private:
     void break_something(int id);
     void change_list();
     void reload(int id);
-    void work(int id);
-    void lead(int id);
+    void act_at_random(int id);
+    void decide_at_random(int id);
 
     void on_event(int id, const consensus_event& event) override;
     void on_vote_or_write(int id) override
@@ -82,7 +82,7 @@ private:
     bool is_healed_ = false;
     watchdog_node_list next_members_;  // not empty: the list is being changed
     std::vector<pending_proposal> proposals_;
-    std::vector<std::uint64_t> done_;  // marks of proposals that were answered
+    std::vector<std::uint64_t> answered_marks_;  // the `mark` of each answered proposal
 };
 
 inline std::vector<consensus_config> fault_simulation::choose_configs(std::uint64_t seed)
@@ -102,23 +102,27 @@ inline std::vector<consensus_config> fault_simulation::choose_configs(std::uint6
 
 inline void fault_simulation::choose_faults()
 {
-    const auto rate = [this](double most) { return with_probability(0.4) ? draw() * most : 0; };
-    faults_ = {.crashes = rate(0.1),
-               .stops = rate(0.05),
-               .cuts = rate(0.2),
-               .slow_disks = rate(0.1),
-               .full_disks = rate(0.03),
-               .handovers = rate(0.05) + rate(0.5),
-               .decisions = 0.2 + rate(3),
-               .proposals = rate(0.1),
-               .damages = rate(0.3),
-               .crashes_at_writes = rate(0.3),
+    const auto random_fault_rate = [this](double most) {
+        return with_probability(0.4) ? draw() * most : 0;
+    };
+    faults_ = {.crashes = random_fault_rate(0.1),
+               .stops = random_fault_rate(0.05),
+               .cuts = random_fault_rate(0.2),
+               .slow_disks = random_fault_rate(0.1),
+               .full_disks = random_fault_rate(0.03),
+               .handovers = random_fault_rate(0.05) + random_fault_rate(0.5),
+               .decisions = 0.2 + random_fault_rate(3),
+               .proposals = random_fault_rate(0.1),
+               .damages = random_fault_rate(0.3),
+               .crashes_at_writes = random_fault_rate(0.3),
                .list_changes = 0.1};
-    network_faults_ = {.losses = rate(0.3), .duplicates = rate(0.3), .delays = rate(0.2)};
+    network_faults_ = {.losses = random_fault_rate(0.3),
+                       .duplicates = random_fault_rate(0.3),
+                       .delays = random_fault_rate(0.2)};
     if (with_probability(0.5)) return;
     if (with_probability(0.7)) {
         faults_ = {.decisions = faults_.decisions};
-        network_faults_ = {.delays = rate(0.2)};
+        network_faults_ = {.delays = random_fault_rate(0.2)};
     }
     faults_.round_length = between(2 * second, 12 * second);
     faults_.crashes_in_rounds = draw();
@@ -143,7 +147,7 @@ inline void fault_simulation::on_alarm(int alarm, int id)
     switch (alarm) {
     case starts: return start(id);
     case breaks: return break_something(id);
-    case works: return work(id);
+    case works: return act_at_random(id);
     case isolates: return isolate(id);
     case changes_list: return change_list();
     case reloads: return reload(id);
@@ -235,12 +239,12 @@ inline void fault_simulation::on_event(int id, const consensus_event& event)
     for (const auto& each : proposals_) {
         if (each.leader != id || each.mark != agreed) continue;
         machine(id).answer(each.member, each.number, "", local(at(id)));
-        done_.push_back(each.mark);
+        answered_marks_.push_back(each.mark);
     }
 }
 
 /// Makes random proposals, decisions and handovers.
-inline void fault_simulation::work(int id)
+inline void fault_simulation::act_at_random(int id)
 {
     schedule_alarm(now() + between(0, 2 * second), works, id);
     auto& self = at(id);
@@ -250,7 +254,7 @@ inline void fault_simulation::work(int id)
         machine(id).propose({.node = 0}, present + std::chrono::seconds(10), present);
         process_output(id);
     }
-    if (self.machine && machine(id).can_decide(present)) lead(id);
+    if (self.machine && machine(id).can_decide(present)) decide_at_random(id);
     if (self.machine && with_probability(faults_.handovers)) {
         machine(id).leave(present, "it is shutting down", with_probability(0.5));
         process_output(id);
@@ -258,7 +262,7 @@ inline void fault_simulation::work(int id)
 }
 
 /// Lets the leader decide on a proposal, a step of a failover, or an unchanged state.
-inline void fault_simulation::lead(int id)
+inline void fault_simulation::decide_at_random(int id)
 {
     auto& self = machine(id);
     auto next = self.newest();

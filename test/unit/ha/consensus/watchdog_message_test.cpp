@@ -18,7 +18,7 @@ namespace {
 
 using bytes = std::vector<std::byte>;
 
-agreed_state rich_state()
+agreed_state populated_agreed_state()
 {
     agreed_state state;
     state.id = {.term = 5, .number = 12};
@@ -41,10 +41,10 @@ agreed_state rich_state()
 }
 
 /// Returns a state of the maximum size.
-agreed_state greatest_state()
+agreed_state largest_agreed_state()
 {
     const std::string longest(1000, 'x');
-    auto state = rich_state();
+    auto state = populated_agreed_state();
     state.servers.resize(agreed_state::server_count_max, state.servers.front());
     state.plan.evidence = longest;
     state.plan.steps.resize(agreed_state::step_count_max, {.name = longest, .result = longest});
@@ -64,9 +64,9 @@ std::vector<watchdog_message::body> all_bodies()
     return {watchdog_message::election_request{
                 watchdog_protocol::election_request::kind::vote, when, {1, 2}, 3},
             watchdog_message::answer{watchdog_protocol::election_request::kind::state_query, when,
-                                     true, rich_state()},
+                                     true, populated_agreed_state()},
             watchdog_message::heartbeat{
-                when, {1, 2}, 3s, when, 4, true, some_servers, greatest_state()},
+                when, {1, 2}, 3s, when, 4, true, some_servers, largest_agreed_state()},
             watchdog_message::heartbeat{.sent_at = when},
             watchdog_message::heartbeat_answer{when, {1, 2}, true, true, when, reports},
             watchdog_message::handover{},
@@ -160,7 +160,7 @@ TEST_CASE("The consensus state file is read back only if it is intact")
                             .former_majority = 2,
                             .term = 5,
                             .vote = 0,
-                            .state = rich_state()};
+                            .state = populated_agreed_state()};
     const auto text = text_of(memory);
     SECTION("whole")
     {
@@ -197,14 +197,14 @@ TEST_CASE("The consensus state file is read back only if it is intact")
 
 TEST_CASE("Texts in the agreed state are limited to one line and a maximum length")
 {
-    auto state = rich_state();
+    auto state = populated_agreed_state();
     state.plan.evidence = "two\nlines\t" + std::string(500, 'x');
     state.plan.steps[0].name = "two words";
     const auto text = text_of(state);
-    std::string_view drained_notice = text;
-    const auto read = take_agreed_state(drained_notice);
+    std::string_view unparsed_text = text;
+    const auto read = take_agreed_state(unparsed_text);
     REQUIRE(read.has_value());
-    CHECK(drained_notice.empty());
+    CHECK(unparsed_text.empty());
     CHECK(read->plan.evidence.substr(0, 10) == "two lines ");
     CHECK(read->plan.evidence.size() == agreed_state::text_bytes_max);
     CHECK(read->plan.steps[0].name == "two_words");

@@ -33,7 +33,7 @@ public:
         consensus_config config{};
         std::unique_ptr<consensus> machine{};  // null if the node is not running
         std::uint64_t incarnation = 0;
-        std::int64_t offset = 0;  // of its clock
+        std::int64_t offset = 0;  // of the node's clock from the simulation's, in nanoseconds
         double rate = 1;
         disk storage{}, pending_disk{};
         bool is_writing = false, is_slow = false, is_disk_full = false, is_isolated = false;
@@ -79,20 +79,21 @@ public:
     void slow_connections(instant most) { connection_delay_ = most; }
     void run_until(instant end)
     {
-        while (!events_.empty() && events_.top().at <= end) handle();
+        while (!events_.empty() && events_.top().at <= end) handle_next_event();
         now_ = end;
     }
     void run_for(instant length) { run_until(now_ + length); }
     /// Processes the events, messages and writes of a node. Call it after each call to its state
     /// machine.
     void process_output(int id);
-    /// Lets the leader decide on the state `next`. Returns the mark of that state.
+    /// Lets the leader decide on the state `next`. Returns that state's serial number.
     std::uint64_t decide(int id, agreed_state next);
 
     node& at(int id) { return nodes_[static_cast<std::size_t>(id)]; }
     consensus& machine(int id) { return *at(id).machine; }
     int count() const { return static_cast<int>(nodes_.size()); }
     instant now() const { return now_; }
+    /// Returns the current time on the node's own, drifting clock.
     clock::time_point local(const node& of) const
     {
         const auto run = static_cast<std::int64_t>(static_cast<double>(now_) * of.rate);
@@ -118,7 +119,10 @@ protected:
     /// Called when a node grants a vote or begins a disk write.
     virtual void on_vote_or_write(int) {}
     virtual void on_alarm(int, int) {}
-    void schedule_alarm(instant when, int alarm, int id) { plan(when, what::alarm, id, {}, alarm); }
+    void schedule_alarm(instant when, int alarm, int id)
+    {
+        schedule_event(when, what::alarm, id, {}, alarm);
+    }
 
     double draw() { return static_cast<double>(random_() >> 11) * 0x1p-53; }
     bool with_probability(double probability) { return probability > 0 && draw() < probability; }
@@ -153,7 +157,7 @@ private:
         }
     };
 
-    static instant real(const node& of, clock::time_point when)
+    static instant simulation_time_of(const node& of, clock::time_point when)
     {
         constexpr instant longest = 1'000'000'000 * second;
         if (when == clock::time_point::max()) return longest;
@@ -161,12 +165,13 @@ private:
         const auto run = static_cast<double>(when.time_since_epoch().count() - of.offset);
         return static_cast<instant>(std::ceil(run / of.rate));
     }
-    void plan(instant when, what kind, int id, std::vector<std::byte> bytes = {}, int alarm = 0)
+    void schedule_event(instant when, what kind, int id, std::vector<std::byte> bytes = {},
+                        int alarm = 0)
     {
         events_.push({std::max(when, now_), ++event_count_, kind, id, at(id).incarnation, alarm,
                       std::move(bytes)});
     }
-    void handle();
+    void handle_next_event();
     void take_message(node& self, std::span<const std::byte> bytes);
     void process_events(int id);
     void send(int id, const watchdog_message& message);
@@ -193,7 +198,7 @@ inline std::vector<consensus_config> configs_of(int count)
     return configs;
 }
 
-inline void watchdog_simulator::handle()
+inline void watchdog_simulator::handle_next_event()
 {
     auto next = std::move(const_cast<event&>(events_.top()));  // pop() doesn't look at the bytes
     events_.pop();
@@ -205,7 +210,7 @@ inline void watchdog_simulator::handle()
     if (!self.machine || is_before_crash) return;
     if (now_ < self.stopped_until) {
         if (next.at == self.wakes_at) self.wakes_at = self.stopped_until;
-        return plan(self.stopped_until, next.kind, next.node, std::move(next.bytes));
+        return schedule_event(self.stopped_until, next.kind, next.node, std::move(next.bytes));
     }
     if (next.kind == what::wake) {
         if (next.at != self.wakes_at) return;
@@ -278,10 +283,10 @@ inline void watchdog_simulator::process_output(int id)
     check(id);
     if (votes_or_writes) on_vote_or_write(id);
     if (incarnation != self.incarnation) return;
-    const auto wake = std::max(real(self, self.machine->wake_at()), now_) + 1;
+    const auto wake = std::max(simulation_time_of(self, self.machine->wake_at()), now_) + 1;
     if (self.wakes_at != 0 && self.wakes_at <= wake) return;
     self.wakes_at = wake;
-    plan(wake, what::wake, id);
+    schedule_event(wake, what::wake, id);
 }
 
 inline void watchdog_simulator::process_events(int id)
@@ -319,7 +324,7 @@ inline void watchdog_simulator::send(int id, const watchdog_message& message)
             auto& last = self.delivered[static_cast<std::size_t>(message.to)];
             arrival = last = std::max(last, arrival + between(0, connection_delay_));
         }
-        plan(arrival, what::message, message.to, encode(message));
+        schedule_event(arrival, what::message, message.to, encode(message));
     }
 }
 
@@ -345,7 +350,7 @@ inline void watchdog_simulator::write(int id, std::string text)
     self.pending_disk = {std::move(text), memory.term, memory.vote, memory.state.id, is_damaged};
     self.is_writing = true;
     const auto length = self.is_slow ? between(0, 4 * second) : between(0, 20 * millisecond);
-    plan(now_ + length, what::written, id);
+    schedule_event(now_ + length, what::written, id);
 }
 
 inline std::uint64_t watchdog_simulator::decide(int id, agreed_state next)
@@ -363,12 +368,12 @@ inline void watchdog_simulator::check(int id)
 {
     auto& self = at(id);
     const auto& machine = *self.machine;
-    history_.holds_lease(id, machine.term(), real(self, machine.lease_until()), now_);
+    history_.holds_lease(id, machine.term(), simulation_time_of(self, machine.lease_until()), now_);
     if (machine.memory().members.size() > 2 && !self.config.allows_half_votes) {
         history_.holds_grant(id, machine.term(), machine.agreed().memory.epoch,
-                             real(self, machine.grant_until()), now_);
+                             simulation_time_of(self, machine.grant_until()), now_);
         if (machine.can_decide(local(self)))
-            history_.check_grants_known(id, real(self, machine.grants_end()), now_);
+            history_.check_grants_known(id, simulation_time_of(self, machine.grants_end()), now_);
     }
     if (machine.term() == std::exchange(self.term, machine.term())) return;
     const bool became_candidate = machine.current_role() == consensus::role::candidate;

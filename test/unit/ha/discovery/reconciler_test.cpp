@@ -12,8 +12,8 @@ using namespace std::chrono_literals;
 namespace {
 
 /// A reconciler with the backend "rw" as node 0, and its clock.
-struct listed_cluster {
-    listed_cluster()
+struct discovery_fixture {
+    discovery_fixture()
     {
         settings.backend_discovery = config::discovery_source::dns;
         set_backend(0, "rw");
@@ -28,7 +28,7 @@ struct listed_cluster {
         settings.backends[id].backend_port = 5432;
     }
 
-    std::string list(const std::set<std::string>& hosts, clock::duration after = 5s)
+    std::string report_hosts(const std::set<std::string>& hosts, clock::duration after = 5s)
     {
         now += after;
         discovery_answer answer;
@@ -39,7 +39,8 @@ struct listed_cluster {
         return failure;
     }
 
-    /// As in "1a 2b- ", where the minus marks a node that is being drained.
+    /// Returns the ID and host of each discovered node, as in "1a 2b- ", where the minus marks a
+    /// node that is being drained.
     std::string text() const
     {
         std::string all;
@@ -59,69 +60,69 @@ struct listed_cluster {
 
 TEST_CASE("A discovered node is drained when three server lists in a row lack it")
 {
-    listed_cluster cluster;
-    cluster.list({"a", "b", "rw"});
-    cluster.list({"a"});
-    for (int i = 0; i < 9; ++i) cluster.list({"a"}, 1s);
+    discovery_fixture cluster;
+    cluster.report_hosts({"a", "b", "rw"});
+    cluster.report_hosts({"a"});
+    for (int i = 0; i < 9; ++i) cluster.report_hosts({"a"}, 1s);
     CHECK(cluster.text() == "1a 2b ");
-    cluster.list({"a"});
+    cluster.report_hosts({"a"});
     CHECK(cluster.text() == "1a 2b- ");
     SECTION("its ID is free when it has no connections")
     {
-        cluster.list({"a"});
-        cluster.list({"a", "c"});
+        cluster.report_hosts({"a"});
+        cluster.report_hosts({"a", "c"});
         CHECK(cluster.text() == "1a 2c ");
     }
     SECTION("connections keep it until recovery_timeout")
     {
         cluster.is_used = true;
-        cluster.list({"a"}, cluster.settings.recovery_timeout - 1s);
+        cluster.report_hosts({"a"}, cluster.settings.recovery_timeout - 1s);
         CHECK(cluster.text() == "1a 2b- ");
-        cluster.list({"a"});
+        cluster.report_hosts({"a"});
         CHECK(cluster.text() == "1a ");
     }
     SECTION("it stays if it is listed again")
     {
-        cluster.list({"a", "B"});
+        cluster.report_hosts({"a", "B"});
         CHECK(cluster.text() == "1a 2b ");
     }
     SECTION("it stays if it has become the primary")
     {
         cluster.primary = 2;
-        cluster.list({"a"});
+        cluster.report_hosts({"a"});
         CHECK(cluster.text() == "1a 2b ");
     }
 }
 
 TEST_CASE("An unusable list of servers changes no node")
 {
-    listed_cluster cluster;
-    cluster.list({"a"});
+    discovery_fixture cluster;
+    cluster.report_hosts({"a"});
     std::set<std::string> many;
     for (int i = 0; i < 129; ++i) many.insert("h" + std::to_string(i));
     for (int i = 0; i < 5; ++i) {
-        CHECK(cluster.list({}) == "the list of servers is empty");
-        CHECK(cluster.list({"b", "/tmp"}) == "invalid host name \"/tmp\"");
-        CHECK(cluster.list(many) == "the list has more than 128 servers");
+        CHECK(cluster.report_hosts({}) == "the list of servers is empty");
+        CHECK(cluster.report_hosts({"b", "/tmp"}) == "invalid host name \"/tmp\"");
+        CHECK(cluster.report_hosts(many) == "the list has more than 128 servers");
         CHECK(cluster.under_test.on_answer({{{"b", 70000}}}, cluster.now) ==
               "invalid port 70000 for host \"b\"");
         CHECK(cluster.under_test.on_answer({{{"b", 1}}, "timeout"}, cluster.now) == "timeout");
     }
     CHECK(cluster.text() == "1a ");
     many.erase("h0");
-    CHECK(cluster.list(many) == "all 128 node IDs are in use");
+    CHECK(cluster.report_hosts(many) == "all 128 node IDs are in use");
 }
 
 TEST_CASE("A reload displaces the discovered nodes whose ID or address a backend takes")
 {
-    listed_cluster cluster;
-    cluster.list({"a", "b", "c", "d"});
+    discovery_fixture cluster;
+    cluster.report_hosts({"a", "b", "c", "d"});
     cluster.set_backend(1, "a");
     cluster.set_backend(2, "c");
     CHECK(cluster.under_test.displaced_by(cluster.settings) == std::vector{2, 3});
     cluster.under_test.configure(cluster.settings);
     CHECK(cluster.text() == "4d ");
-    cluster.list({"a", "b", "c", "d"});
+    cluster.report_hosts({"a", "b", "c", "d"});
     CHECK(cluster.text() == "3b 4d ");
     cluster.settings.backend_discovery = config::discovery_source::off;
     CHECK(cluster.under_test.displaced_by(cluster.settings) == std::vector{3, 4});
@@ -132,7 +133,7 @@ TEST_CASE("Hundreds of replaced servers need few node IDs, and no node is remove
     const auto seed = GENERATE(range(0U, 10U));
     CAPTURE(seed);
     std::mt19937 random{seed};
-    listed_cluster cluster;
+    discovery_fixture cluster;
     std::vector<std::string> pods{"a", "b", "c", "d"};
     std::map<std::string, int> misses;
     for (int step = 0; step < 500; ++step) {
@@ -144,7 +145,7 @@ TEST_CASE("Hundreds of replaced servers need few node IDs, and no node is remove
         cluster.is_used = random() % 2 == 0;
         if (random() % 20 == 0) cluster.primary = static_cast<int>(random() % 5);
         const auto before = cluster.under_test.nodes();
-        REQUIRE(cluster.list(hosts).empty() == !hosts.empty());
+        REQUIRE(cluster.report_hosts(hosts).empty() == !hosts.empty());
         for (const auto& each : before) misses[each.host] += hosts.empty() ? 0 : 1;
         for (const auto& each : hosts) {
             misses[each] = 0;

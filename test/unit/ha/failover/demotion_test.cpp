@@ -9,6 +9,7 @@ using namespace pgtorii::ha::test;
 
 namespace {
 
+/// A simulated cluster that has been asked for a switchover to node 1 with restart_command.
 struct restarting_world : running_world {
     restarting_world()
     {
@@ -20,7 +21,8 @@ struct restarting_world : running_world {
         for (int i = 0; i < 200 && db[0].runs; ++i) run_for(1ms);
         REQUIRE_FALSE(db[0].runs);
     }
-    /// All servers that run are in service, and nothing of the switchover is left on them.
+    /// Checks that all running servers are in service, and nothing of the switchover is left on
+    /// them.
     void check_healed(int primary)
     {
         run_for(30s);

@@ -12,7 +12,7 @@ using namespace pgtorii::ha;
 
 namespace {
 
-/// Node 0 was the primary; the others are its standbys, with these positions.
+/// Node 0 was the primary; the others are its standbys, with these LSNs.
 struct lost_primary {
     explicit lost_primary(std::initializer_list<std::uint64_t> positions)
     {

@@ -37,8 +37,8 @@ public:
             node.health_period = health_period;
         }
         if (draw() < 0.6) make_synchronous();
-        script_failure_rate = rate(0.5);
-        script_hang_rate = rate(0.2);
+        script_failure_rate = random_rate_up_to(0.5);
+        script_hang_rate = random_rate_up_to(0.2);
     }
 
     /// Adds restart_command, priorities, pauses and frequent switchovers.
@@ -47,7 +47,7 @@ public:
         has_maintenance_ = db.is_privileged = uses_slots = true;
         config.failover.auto_promote = config.failover.failover_command.empty();
         config.failover.restart_command = "restart %d";
-        start_failure_rate = rate(0.5);
+        start_failure_rate = random_rate_up_to(0.5);
         for (auto& node : config.nodes) node.failover_priority = pick(4);
     }
 
@@ -63,13 +63,15 @@ public:
     {
         start();
         run_for(1s);
-        const std::array rates{rate(0.02),  rate(0.01),  rate(0.01), rate(0.02),
-                               rate(0.01),  rate(0.002), rate(0.01), rate(0.005),
-                               rate(0.005), rate(0.002), rate(0.01)};
-        const auto heal_rate = 0.01 + rate(0.1);
+        const std::array rates{
+            random_rate_up_to(0.02),  random_rate_up_to(0.01),  random_rate_up_to(0.01),
+            random_rate_up_to(0.02),  random_rate_up_to(0.01),  random_rate_up_to(0.002),
+            random_rate_up_to(0.01),  random_rate_up_to(0.005), random_rate_up_to(0.005),
+            random_rate_up_to(0.002), random_rate_up_to(0.01)};
+        const auto heal_rate = 0.01 + random_rate_up_to(0.1);
         for (int tick = 0; tick < 600; ++tick) {
             for (std::size_t kind = 0; kind < rates.size(); ++kind) {
-                if (draw() < rates[kind]) disturb(kind, pick(db.size()));
+                if (draw() < rates[kind]) inject_fault(kind, pick(db.size()));
             }
             if (has_maintenance_) maintain();
             if (draw() < heal_rate) heal(pick(db.size()));
@@ -80,7 +82,7 @@ public:
 
 private:
     int pick(int count) { return static_cast<int>(draw() * count); }
-    double rate(double most) { return draw() < 0.5 ? draw() * most : 0; }
+    double random_rate_up_to(double most) { return draw() < 0.5 ? draw() * most : 0; }
 
     void make_synchronous()
     {
@@ -98,7 +100,7 @@ private:
         trace(db.synchronous_names);
     }
 
-    void disturb(std::size_t kind, int id)
+    void inject_fault(std::size_t kind, int id)
     {
         using enum admin_request::kind;
         trace(fmt::format("fault {} at node {}", kind, id));
@@ -125,7 +127,8 @@ private:
         using enum admin_request::kind;
         if (draw() < 0.03 && !record().plan.is_active()) ask(promote, pick(db.size()));
         if (draw() < 0.005) ask(draw() < 0.4 ? pause : resume, -1);
-        if (record().plan.restarts && draw() < 0.02) disturb(draw() < 0.5 ? 0 : 6, pick(db.size()));
+        if (record().plan.restarts && draw() < 0.02)
+            inject_fault(draw() < 0.5 ? 0 : 6, pick(db.size()));
     }
 
     void promote_by_hand(int id)
@@ -171,7 +174,8 @@ private:
             require_invariant(!db[id].has_standby_signal, "a running primary has standby.signal");
             if (id != primary) db.rebuild(id, primary);
         }
-        // Only attached standbys are listed.
+        // In strict mode commits need a standby in synchronous_standby_names, which lists only
+        // attached ones.
         if (config.failover.synchronous_mode == config::sync_mode::strict) {
             for (int id = 0; id < db.size(); ++id) ask(admin_request::kind::attach, id);
             run_for(10s);
@@ -210,7 +214,8 @@ constexpr unsigned default_count = 500;
 
 TEST_CASE("A candidate that is lost during its promotion turns out to be promoted")
 {
-    // It is adopted after a restart (two seeds), or shares its timeline number with the next one.
+    // With these seeds the candidate is adopted as the primary after a restart (two seeds), or
+    // shares its timeline number with the next candidate.
     const auto seed = GENERATE(2930U, 8736U, 8663U);
     CHECK_NOTHROW(fault_schedule{seed}.run());
 }
@@ -282,9 +287,9 @@ TEST_CASE(
     const char* const first = std::getenv("PGTORII_SEED");
     const unsigned begin = first ? static_cast<unsigned>(std::atoi(first)) : 1;
     const unsigned count = wanted ? static_cast<unsigned>(std::atoi(wanted)) : default_count;
-    const auto [has_maintenance, is_owned] =
+    const auto [has_maintenance, uses_synchronous_mode] =
         GENERATE(table<bool, bool>({{false, false}, {true, false}, {true, true}}));
-    CAPTURE(has_maintenance, is_owned);
+    CAPTURE(has_maintenance, uses_synchronous_mode);
     std::string failures;
     int failure_count = 0;
     for (unsigned seed = begin; seed < begin + (has_maintenance && !wanted ? count / 2 : count);
@@ -292,7 +297,7 @@ TEST_CASE(
         try {
             fault_schedule schedule{seed};
             if (has_maintenance) schedule.add_maintenance();
-            if (is_owned) schedule.add_synchronous_mode();
+            if (uses_synchronous_mode) schedule.add_synchronous_mode();
             schedule.run();
         } catch (const std::runtime_error& wrong) {
             if (++failure_count <= 25)

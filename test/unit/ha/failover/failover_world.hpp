@@ -43,7 +43,7 @@ public:
     std::mt19937 generator;
     double script_failure_rate = 0;
     double script_hang_rate = 0;
-    double start_failure_rate = 0;  ///< restart_command only stops the server.
+    double start_failure_rate = 0;  ///< How often restart_command only stops the server.
     bool uses_slots = false;
     bool was_promoted_by_hand = false;
     std::string orders;  ///< The actions that changed a server, as in "promote1 follow2 ".
@@ -71,7 +71,7 @@ public:
         checks_ = probes_;
     }
 
-    /// Replaces pgtorii_ha for the next start().
+    /// Replaces the state file pgtorii_ha for the next start().
     void store(cluster_record record) { stored_ = std::move(record); }
 
     void ask(admin_request::kind what, int node)
@@ -88,7 +88,7 @@ public:
         for (const auto until = now_ + length; now_ < until;) tick();
     }
 
-    /// The hint of the event that is blocked; empty if there is none.
+    /// Returns the hint that a blocked failover gives the administrator, or an empty string.
     std::string hint() const
     {
         const auto found =
@@ -121,7 +121,7 @@ private:
         std::size_t wal_index;
         int number;
     };
-    struct prober {
+    struct probe_timer {
         check_schedule schedule;
         bool is_running = false;
     };
@@ -226,10 +226,10 @@ private:
             answer.emplace(each.second);
             --unanswered_count;
         }
-        for (const auto& order : made.orders) give(order);
+        for (const auto& order : made.orders) schedule_action(order);
     }
 
-    void give(const failover_order& order)
+    void schedule_action(const failover_order& order)
     {
         const bool hangs = order.what == failover_order::kind::command && draw() < script_hang_rate;
         if (order.is_restart) restart_order_ = order.id;
@@ -257,7 +257,7 @@ private:
         if (order.what == promote) begin_promotion(order.node, epoch);
         if (order.what == fence || order.what == unfence) {
             server.fenced = order.what == fence ? static_cast<std::uint32_t>(order.other) : 0;
-            note(order.what == fence ? "fence" : "unfence", order.node);
+            record_action(order.what == fence ? "fence" : "unfence", order.node);
         }
         if (order.what == set_standby_names) {
             server.standby_names = order.text;
@@ -278,22 +278,22 @@ private:
         }
         if (order.what == restore && !order.text.empty()) {
             server.sender = order.text.back() - '0';
-            note("restore", order.node);
+            record_action("restore", order.node);
         }
         if (order.what == demote || order.what == undo_demotion) {
             if (server.in_recovery) return {.cause = "it is in recovery"};
             server.has_standby_signal = order.what == demote;
             if (order.what == demote) server.sender = order.other;
-            note(order.what == demote ? "demote" : "undemote", order.node);
+            record_action(order.what == demote ? "demote" : "undemote", order.node);
         }
         if (order.what == drop_slot) {
-            note("drop_" + order.text + "_on", order.node);
+            record_action("drop_" + order.text + "_on", order.node);
             return {.is_done = true, .is_slot_gone = true};
         }
         if (order.what == follow) {
             db.advance(order.other);
             server.sender = order.other;
-            note("follow", order.node);
+            record_action("follow", order.node);
             return {.is_done = db.streams(order.node),
                     .cause = "it does not stream",
                     .created_slot = uses_slots ? model_cluster::name_of(order.node) : ""};
@@ -301,7 +301,7 @@ private:
         return {.is_done = true, .lsn = model_cluster::lsn_of(server.wal.size())};
     }
 
-    /// "failover %d %m %P" and "follow %d %m" do what Pgpool-II's samples do.
+    /// Simulates a script. "failover %d %m %P" and "follow %d %m" do what Pgpool-II's samples do.
     order_result run_script(const std::string& text, std::uint64_t epoch)
     {
         trace("script: " + text);
@@ -325,7 +325,7 @@ private:
     order_result restart(int node)
     {
         if (!db[node].works()) return {.cause = "exit code 255"};
-        note("restart", node);
+        record_action("restart", node);
         if (!db[node].in_recovery) db.append(node, false);  // the shutdown checkpoint
         db[node].runs = false;
         if (draw() < start_failure_rate) return {.cause = "exit code 1"};
@@ -335,13 +335,13 @@ private:
 
     void begin_promotion(int node, std::uint64_t epoch)
     {
-        note("promote", node);
+        record_action("promote", node);
         require_invariant(promoted_.try_emplace(epoch, node).first->second == node,
                           "two are promoted in one epoch");
         db[node].is_promoting = db[node].in_recovery;
     }
 
-    void note(const std::string& what, int node)
+    void record_action(const std::string& what, int node)
     {
         orders += what + std::to_string(node) + " ";
         trace(what + std::to_string(node));
@@ -355,8 +355,8 @@ private:
     std::uint64_t restart_order_ = 0;
     std::optional<cluster_state> state_;
     std::optional<failover_machine> machine_;
-    std::vector<prober> probes_;
-    std::vector<prober> checks_;
+    std::vector<probe_timer> probes_;
+    std::vector<probe_timer> checks_;
     cluster_record stored_;
     std::string status_;
     std::optional<commit> pending_;

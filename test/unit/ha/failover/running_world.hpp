@@ -6,6 +6,7 @@
 
 namespace pgtorii::ha::test {
 
+/// A simulated primary and two standbys, which pgtorii has monitored for three seconds.
 struct running_world : failover_world {
     running_world()
     {

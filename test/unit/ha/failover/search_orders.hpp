@@ -9,7 +9,8 @@
 
 namespace pgtorii::ha::test::search {
 
-/// A deliberate mistake in the execution of orders, which the search has to find.
+/// A deliberate mistake in an action on a server (`failover_order`), which the fault search has to
+/// find.
 enum class defect : std::uint8_t {
     none,
     no_lock,
@@ -36,10 +37,10 @@ public:
     const failover_order& order() const { return order_; }
     const order_result& result() const { return result_; }
     bool has_ended() const { return next_ >= statements_.size() || !result_.is_done; }
-    /// The client has gone, but the statement that it has sent may still arrive.
+    /// pgtorii's connection is gone, but the statement that it has sent may still arrive.
     void disconnect() { statements_.resize(std::min(statements_.size(), next_ + 1)); }
 
-    /// Returns the name of the statement.
+    /// Runs the next statement on the model server, and returns its name for the failure report.
     const char* run_next(server_group& db, bool ignores_cuts)
     {
         const auto [name, run] = statements_.at(next_++);
@@ -109,7 +110,8 @@ private:
         result_.lock = std::make_shared<int>(session_);
     }
 
-    /// The worst case: a process adopts a weaker setting at once, and a stronger one if forced to.
+    /// The worst case: a WAL sender adopts a weaker synchronous_standby_names at once, and a
+    /// stronger one if forced to.
     void verify_senders(server_group& db, server& at)
     {
         const auto& wanted = at.loaded.standbys;
@@ -187,7 +189,8 @@ private:
     {
         if (planted_ != defect::no_promotion) db.promote(order_.node);
         if (planted_ != defect::seal_without_effect) return;
-        // The WAL receivers were only between two attempts to connect.
+        // The planted defect: the WAL receivers that seemed stopped were only between two attempts
+        // to connect.
         for (auto& each : db.servers) each.loaded.seal.clear();
     }
 

@@ -11,6 +11,7 @@ inline bool at_once(const server_group&)
     return true;
 }
 
+/// Returns whether a failover has disabled node 2's primary_conninfo ("sealed" the standby).
 inline bool when_sealed(const server_group& db)
 {
     return !db[2].loaded.seal.empty();

@@ -31,7 +31,8 @@ struct search_result {
     std::string failure{};  ///< The first violation, with the steps that lead to it.
 };
 
-/// A depth-first search. States are not merged, because failover_machine's timers make them differ.
+/// A depth-first search over fault schedules. States are not merged, because failover_machine's
+/// timers make them differ.
 struct schedule_search {
     const scenario& base;
     const bounds& limits;
@@ -74,7 +75,7 @@ struct schedule_search {
     }
 };
 
-/// Runs the scenario with every placement of faults within the bounds.
+/// Runs the scenario with faults inserted at every combination of steps that `limits` allows.
 inline search_result run_search(const scenario& base, const bounds& limits, world start)
 {
     schedule_search walk{base, limits};

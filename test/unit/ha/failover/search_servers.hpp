@@ -45,6 +45,7 @@ struct quorum {
 struct configuration {
     quorum standbys{};
     int sender = 0;
+    /// If not empty, the token with which pgtorii has disabled primary_conninfo.
     std::string seal{};
 };
 
@@ -59,13 +60,13 @@ struct server {
     std::size_t fork = 0;
     configuration file{};
     configuration loaded{};
-    bool commits_wait = false;     ///< The checkpointer's flag.
+    bool commits_wait = false;     ///< The checkpointer has enabled synchronous commits.
     std::size_t released = 0;      ///< Commits up to here need no further confirmation.
     std::size_t acknowledged = 0;  ///< The end of the last commit that this server acknowledged.
     int upstream = -1;             ///< The server that its WAL receiver is connected to.
     int receiver_pid = 0;
-    quorum sender_copy{};  ///< The setting in its WAL sender on `upstream`.
-    int names_lock = 0;    ///< The session that holds the advisory lock.
+    quorum sender_copy{};  ///< synchronous_standby_names in its WAL sender on `upstream`.
+    int names_lock = 0;    ///< The session that holds the advisory lock for that setting.
     int conninfo_lock = 0;
 
     bool is_writable() const { return runs && !in_recovery; }
@@ -77,7 +78,8 @@ struct server {
 
 struct server_group {
     std::array<server, node_ids.size()> servers{server{.in_recovery = false}, server{}, server{}};
-    /// Indexed by the server that is not on the link. Neither end notices the cut.
+    /// The broken network links between two servers, indexed by the third. Neither end notices the
+    /// cut.
     node_set cut_links{};
 
     server& operator[](int id) { return servers.at(id); }
@@ -122,7 +124,7 @@ struct server_group {
         return lsn_of(servers[id].wal.size());
     }
 
-    /// A standby that is past the fork connects too.
+    /// Connects each standby that can reach its upstream server, even if its WAL has diverged.
     void connect_standbys()
     {
         for (const int id : node_ids) {
@@ -193,7 +195,8 @@ struct server_group {
         return servers[id].upstream == primary && servers[id].sender_copy.members[id];
     }
 
-    /// Each WAL sender applies its own count to the positions, whatever their timelines.
+    /// Each WAL sender applies the quorum size that it has loaded to the standbys' LSNs, whatever
+    /// their timelines.
     void release_commits(int primary)
     {
         auto& at = servers[primary];

@@ -21,10 +21,10 @@ struct fault {
         cut,          ///< Cuts the link between the two servers other than `node`.
         stale_probe,  ///< A probe of `node` is answered now, and the answer arrives seconds later.
         timers,       ///< Time passes without any probe or statement.
-        slow_order,   ///< The running order stalls.
-        timeout,      ///< The running order fails, and its statement is delayed.
+        slow_order,   ///< The running action on a server (`failover_order`) stalls.
+        timeout,      ///< The running action fails, and its statement is delayed.
         restart,      ///< pgtorii crashes, and the statements that it has sent are delayed.
-        new_leader,   ///< The old leader is suspended with its orders, unaware of the change.
+        new_leader,   ///< The old leader is suspended with its actions, unaware of the change.
         resume,       ///< All that was stalled, delayed or suspended continues.
     };
     kind what;
@@ -47,13 +47,13 @@ public:
 
     const server_group& servers() const { return db_; }
 
-    /// Takes one step: a decision, its store, a statement, or the reload of a server process.
-    /// Returns false if there is none, or if only retries are left.
+    /// Takes one step: a decision, storing the cluster record, a statement, or the reload of a
+    /// server process. Returns false if there is none, or if only retries are left.
     bool advance()
     {
         for (;;) {
             if (decided_ && planted_ == defect::order_before_store) {
-                give(std::exchange(*decided_, {}), true);
+                queue_actions(std::exchange(*decided_, {}), true);
                 if (run_statement()) return true;
             }
             if (decided_) return store();
@@ -75,7 +75,7 @@ public:
     bool allows(fault next) const
     {
         using enum fault::kind;
-        // A store touches no server, so the other faults are placed after it.
+        // Storing the record touches no server, so the other faults are placed after it.
         if (decided_) return next.what == restart || next.what == new_leader;
         switch (next.what) {
         case stale_probe: return !stale_[next.node];
@@ -120,7 +120,7 @@ public:
         end_step(names.at(static_cast<std::size_t>(next.what)), id);
     }
 
-    /// To be called when advance() has returned false.
+    /// Checks that writes have resumed if they can. Call it when advance() has returned false.
     void check_availability()
     {
         if (!stored_.has_history) return;
@@ -159,7 +159,7 @@ private:
     };
     struct task {
         order_session session;
-        bool is_awaited = true;  ///< By the current leader. Other statements ignore network cuts.
+        bool is_awaited = true;  ///< The leader awaits it. If not, it ignores network cuts.
         bool is_held = false;
 
         bool is_running() const { return is_awaited && !is_held; }
@@ -182,7 +182,8 @@ private:
     }
     bool has_member() const { return stored_.sync.count > 0 && members().any(); }
 
-    /// Positions are stored periodically, so nothing may depend on that store.
+    /// Compares two cluster records without their LSNs. Those are stored periodically, so nothing
+    /// may depend on that write.
     static bool differs_beyond_positions(cluster_record before, const cluster_record& after)
     {
         before.lsn = after.lsn;
@@ -222,7 +223,7 @@ private:
             }
             publish();
         }
-        return give(std::move(orders), true) && end_step("order");
+        return queue_actions(std::move(orders), true) && end_step("order");
     }
 
     void publish()
@@ -236,13 +237,13 @@ private:
     bool store()
     {
         publish();
-        give(*std::exchange(decided_, std::nullopt), true);
+        queue_actions(*std::exchange(decided_, std::nullopt), true);
         has_new_input_ = true;
         return end_step("store");
     }
 
     /// Returns whether there is a new statement to run.
-    bool give(std::vector<failover_order> orders, bool is_awaited)
+    bool queue_actions(std::vector<failover_order> orders, bool is_awaited)
     {
         bool has_statement = false;
         for (auto& each : orders) {
@@ -289,7 +290,8 @@ private:
             each.is_held = true;
             if (has_crashed) each.session.disconnect();
         }
-        // A leader that is about to store learns that it is deposed.
+        // A leader that is about to store its record learns that it is deposed, so it never
+        // resumes.
         if (!has_crashed && !decided_) deposed_ = std::make_shared<const process>(leader_);
         decided_.reset();
         now_ += 1ms;
@@ -303,7 +305,8 @@ private:
         has_new_input_ = true;
     }
 
-    /// The deposed leader reaches all servers, and acts on a decision that needs no store.
+    /// The deposed leader reaches all servers, and acts on a decision only if that needs no write
+    /// of the cluster record.
     void resume_all()
     {
         for (auto& each : tasks_) each.is_held = false;
@@ -313,7 +316,7 @@ private:
         for (const int id : node_ids) old.state.on(db_.probe(id, now_, true), present());
         auto orders = old.step(present()).orders;
         if (!differs_beyond_positions(old.state.decided(), old.machine.record()))
-            give(std::move(orders), false);
+            queue_actions(std::move(orders), false);
     }
 
     bool end_step(const char* name, int node = -1)
@@ -375,7 +378,7 @@ private:
     process leader_;
     std::shared_ptr<const process> deposed_;
     cluster_record stored_;
-    std::optional<std::vector<failover_order>> decided_;  ///< Orders awaiting the record's store.
+    std::optional<std::vector<failover_order>> decided_;  ///< To run once the record is stored.
     std::vector<task> tasks_;
     std::array<std::optional<observation>, node_ids.size()> stale_;
     bool has_new_input_ = false;

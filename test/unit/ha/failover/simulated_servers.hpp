@@ -20,19 +20,21 @@ struct wal_record {
 struct model_server {
     bool runs = true;
     bool is_frozen = false;
-    bool is_full = false;
-    bool is_cut = false;  ///< It receives no WAL.
+    bool is_full = false;  ///< It refuses connections with too_many_connections.
+    bool is_cut = false;   ///< It receives no WAL.
     bool is_replay_blocked = false;
     bool in_recovery = true;
     bool is_promoting = false;
     bool has_standby_signal = false;  ///< A primary will restart as a standby.
-    int sender = 0;
+    int sender = 0;                   ///< The node in its primary_conninfo.
     int start_count = 0;
     std::vector<wal_record> wal{{}};
     std::size_t replayed = 1;
     std::size_t fork = 0;
     std::uint32_t control_timeline = 1;
+    /// The timeline on which pgtorii made this primary read-only, or 0.
     std::uint32_t fenced = 0;
+    /// If not empty, the token with which pgtorii has disabled primary_conninfo.
     std::string seal{};
     std::optional<std::string> standby_names{};  ///< As synchronous_mode has set it.
 

@@ -66,8 +66,8 @@ struct slot_cluster {
         seen.servers[0].answers = seen.servers[1].facts.in_recovery = false;
         surveys[1].in_recovery = false;
     }
-    /// Applies the change on node 1, and returns its setting.
-    std::string adapt()
+    /// Applies any planned change to node 1's synchronized_standby_slots, and returns the value.
+    std::string adapted_standby_slots()
     {
         auto& setting = surveys[1].standby_slots;
         if (const auto change = adapt_standby_slots(record, seen, surveys[1]))
@@ -223,21 +223,21 @@ TEST_CASE_METHOD(slot_cluster, "Slots: synchronized_standby_slots is adapted and
     std::string configured = "S1, \"s2\"";
     auto& setting = surveys[1].standby_slots;
     setting = {configured, "", is_from_auto ? "hidden" : configured, is_from_auto};
-    CHECK(adapt() == configured);
+    CHECK(adapted_standby_slots() == configured);
     promote_node_1();
-    CHECK(adapt() == "s2");
+    CHECK(adapted_standby_slots() == "s2");
     surveys[1].slots[0].is_active = true;
-    CHECK(adapt() == "s2,pgtorii_node0");
+    CHECK(adapted_standby_slots() == "s2,pgtorii_node0");
     record.edit(0).state = node_state::serving;
     record.edit(0).needs_repointing = surveys[1].slots[0].is_active = false;
-    CHECK(adapt() == "s2,pgtorii_node0");
-    if (GENERATE(false, true)) {  // the administrator changes it
+    CHECK(adapted_standby_slots() == "s2,pgtorii_node0");
+    if (GENERATE(false, true)) {  // the administrator changes the setting
         (is_from_auto ? setting.value : setting.file_value) = configured = "s2,other";
-        CHECK(adapt() == configured);
+        CHECK(adapted_standby_slots() == configured);
         CHECK(missing_standby_slots(record, surveys[1]) == std::vector<std::string>{"other"});
     }
     surveys[1].in_recovery = true;
-    CHECK(adapt() == configured);
+    CHECK(adapted_standby_slots() == configured);
     CHECK(setting.is_from_auto == is_from_auto);
     CHECK(setting.note.empty());
 }

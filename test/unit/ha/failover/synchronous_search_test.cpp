@@ -1,5 +1,5 @@
 // A bounded exhaustive search of synchronous_mode with three servers. Each scenario is run with
-// every placement of further faults between its steps. Apart from those faults, the order of steps
+// further faults at every point between its steps. Apart from those faults, the order of steps
 // is fixed. Switchovers, scripts, administrators and the repair of a former primary are not
 // covered.
 //
@@ -66,7 +66,8 @@ TEST_CASE("No commit is lost if a deposed leader resumes its work at any later s
               .failure == "");
 }
 
-// The tests above run the same schedules without a defect.
+// The tests above pass the same schedules without a defect, so each failure here is due to the
+// planted one.
 TEST_CASE("The exhaustive fault search detects the removal of each safeguard")
 {
     const auto* const too_strong = "the record promises too much";

@@ -16,22 +16,22 @@ struct timed_checks {
     {
         const auto begun = clock::time_point(now);
         now += took;
-        tally.on_attempt(how, begun, clock::time_point(now), wall());
+        health_counter.on_attempt(how, begun, clock::time_point(now), wall());
     }
     check_statistics::wall_time wall() const { return check_statistics::wall_time(now); }
 
     clock::duration now = 1h;
-    check_counter tally;
+    check_counter health_counter;
 };
 
 }  // namespace
 
 TEST_CASE("Before the first health check all statistics are zero")
 {
-    const check_counter tally;
-    CHECK(tally.statistics() == check_statistics{});
-    CHECK(tally.statistics().average_duration() == 0);
-    CHECK(tally.statistics().average_retry_count() == 0);
+    const check_counter health_counter;
+    CHECK(health_counter.statistics() == check_statistics{});
+    CHECK(health_counter.statistics().average_duration() == 0);
+    CHECK(health_counter.statistics().average_retry_count() == 0);
 }
 
 TEST_CASE("A health check is an attempt with its retries")
@@ -48,7 +48,7 @@ TEST_CASE("A health check is an attempt with its retries")
     checks.attempt(check_outcome::retry, 1ms);
     checks.attempt(check_outcome::success, 1ms);
 
-    const auto& statistics = checks.tally.statistics();
+    const auto& statistics = checks.health_counter.statistics();
     CHECK(statistics.total_count == 3);
     CHECK(statistics.success_count == 2);
     CHECK(statistics.fail_count == 1);
@@ -67,13 +67,13 @@ TEST_CASE("A health check is an attempt with its retries")
 TEST_CASE("A skipped health check is counted, except in the averages")
 {
     timed_checks checks;
-    checks.tally.on_skip(checks.wall());
-    CHECK(checks.tally.statistics().average_duration() == 0);
+    checks.health_counter.on_skip(checks.wall());
+    CHECK(checks.health_counter.statistics().average_duration() == 0);
     checks.attempt(check_outcome::retry, 5ms);
-    checks.tally.on_skip(checks.wall());  // the server was detached meanwhile
+    checks.health_counter.on_skip(checks.wall());  // the server was detached meanwhile
     checks.now += 1h;
     checks.attempt(check_outcome::success, 5ms);
-    const auto& statistics = checks.tally.statistics();
+    const auto& statistics = checks.health_counter.statistics();
     CHECK(statistics.total_count == 3);
     CHECK(statistics.skip_count == 2);
     CHECK(statistics.duration_min == 5ms);
@@ -84,13 +84,13 @@ TEST_CASE("A skipped health check is counted, except in the averages")
 
 TEST_CASE("The shared health check statistics hold the last value for each node")
 {
-    shared_check_statistics board;
-    CHECK(board.all().empty());
+    shared_check_statistics statistics_by_node;
+    CHECK(statistics_by_node.all().empty());
     check_statistics statistics;
     statistics.total_count = 7;
-    board.put(2, statistics);
-    board.put(0, {});
-    const auto all = board.all();
+    statistics_by_node.put(2, statistics);
+    statistics_by_node.put(0, {});
+    const auto all = statistics_by_node.all();
     REQUIRE(all.size() == 3);
     CHECK(all[2] == statistics);
     CHECK(all[1] == check_statistics{});

@@ -47,7 +47,7 @@ managed_world managed_cluster(cluster_config config = three_nodes())
     return cluster;
 }
 
-observation receiving(int node, std::uint32_t timeline = 1)
+observation receiving_standby(int node, std::uint32_t timeline = 1)
 {
     auto seen = standby(node, timeline);
     seen.facts.is_receiving = true;
@@ -304,7 +304,7 @@ TEST_CASE("A detached server stays detached after a restart")
     managed_world cluster(three_nodes(), {usable, detached});
     CHECK(cluster.node(1).why_down == down_reason::administrator);
     CHECK(cluster.log() == lines{"reading status file: 1 th backend is set to down status"});
-    cluster.see_all({primary(0), receiving(1), standby(2)});
+    cluster.see_all({primary(0), receiving_standby(1), standby(2)});
     CHECK(cluster.node(1).status == node_status::down);
     CHECK(cluster.attach(1).empty());
     CHECK(cluster.node(1).is_valid());
@@ -355,7 +355,7 @@ TEST_CASE("A node marked down without a reason stays down, unless pgtorii itself
 TEST_CASE("A standby that was rejoining serves when it streams from the primary")
 {
     managed_world cluster(three_nodes(), {usable, rejoining, usable});
-    cluster.see(receiving(1));
+    cluster.see(receiving_standby(1));
     CHECK(cluster.node(1).why_down == down_reason::remembered);  // no primary is known yet
     cluster.see_all({standby(2), primary(0)});
     CHECK(cluster.node(1).is_valid());
@@ -365,7 +365,7 @@ TEST_CASE("A standby that was rejoining serves when it streams from the primary"
 TEST_CASE("A rejoining standby that does not stream from the primary must be attached manually")
 {
     managed_world cluster(three_nodes(), {usable, rejoining, usable});
-    auto seen = GENERATE(as<observation>{}, cut_off(1), receiving(1, 2), primary(1));
+    auto seen = GENERATE(as<observation>{}, cut_off(1), receiving_standby(1, 2), primary(1));
     cluster.see_all({primary(0), absent(1), standby(2), seen});
     CHECK(cluster.view().primary == 0);
     CHECK(cluster.node(1).why_down == down_reason::remembered);

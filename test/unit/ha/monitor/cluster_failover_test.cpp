@@ -10,7 +10,7 @@ using namespace pgtorii::ha::test;
 
 namespace {
 
-observation streaming(int node, std::uint32_t timeline = 1)
+observation streaming_standby_probe(int node, std::uint32_t timeline = 1)
 {
     auto seen = standby(node, timeline);
     seen.facts.is_receiving = true;
@@ -20,7 +20,7 @@ observation streaming(int node, std::uint32_t timeline = 1)
 world streaming_cluster(cluster_config config = three_nodes())
 {
     world cluster{std::move(config)};
-    cluster.see_all({primary(0), streaming(1), streaming(2)});
+    cluster.see_all({primary(0), streaming_standby_probe(1), streaming_standby_probe(2)});
     return cluster;
 }
 
@@ -36,7 +36,7 @@ TEST_CASE("A failed standby stays detached until it is attached")
     auto config = three_nodes();
     config.keeps_lost_away = true;
     auto cluster = streaming_cluster(config);
-    cluster.see_all({absent(1), streaming(1)});
+    cluster.see_all({absent(1), streaming_standby_probe(1)});
     CHECK_FALSE(serves(cluster, 1));
     CHECK_FALSE(cluster.ask(admin_request::kind::attach, 1).has_value());
     CHECK(serves(cluster, 1));
@@ -58,21 +58,21 @@ TEST_CASE("auto_failback attaches a standby when it streams, and delays a flappi
     auto cluster = streaming_cluster(config);
     cluster.see_all({absent(1), cut_off(1)});
     CHECK_FALSE(serves(cluster, 1));
-    cluster.see(streaming(1));
+    cluster.see(streaming_standby_probe(1));
     CHECK(serves(cluster, 1));
     cluster.pass(1s);
-    cluster.see_all({absent(1), streaming(1)});
+    cluster.see_all({absent(1), streaming_standby_probe(1)});
     CHECK_FALSE(serves(cluster, 1));
     cluster.pass(40s);
-    cluster.see_all({absent(1), streaming(1)});
+    cluster.see_all({absent(1), streaming_standby_probe(1)});
     cluster.pass(59s);
-    cluster.see(streaming(1));
+    cluster.see(streaming_standby_probe(1));
     CHECK_FALSE(serves(cluster, 1));
     cluster.pass(1s);
-    cluster.see(streaming(1));
+    cluster.see(streaming_standby_probe(1));
     CHECK(serves(cluster, 1));
     cluster.pass(60s);
-    cluster.see_all({absent(1), streaming(1)});
+    cluster.see_all({absent(1), streaming_standby_probe(1)});
     CHECK(serves(cluster, 1));
 }
 
@@ -95,7 +95,7 @@ TEST_CASE("Several servers behind one address are known by their start times")
 {
     auto cluster = streaming_cluster();
     const auto start = [&cluster](const char* time) {
-        auto seen = streaming(1);
+        auto seen = streaming_standby_probe(1);
         seen.facts.start_time = time;
         cluster.see(std::move(seen));
         return cluster.node(1).is_several;
@@ -119,6 +119,6 @@ TEST_CASE("A standby that does not follow the new primary is marked as being on 
     cluster.see_all({absent(0), primary(1, 2)});
     CHECK(cluster.view().primary == 1);
     CHECK(cluster.node(2).is_astray);
-    cluster.see(streaming(2, 2));
+    cluster.see(streaming_standby_probe(2, 2));
     CHECK_FALSE(cluster.node(2).is_astray);
 }

@@ -23,7 +23,7 @@ world checked_cluster(cluster_config config = with_health_check(three_nodes()))
     return cluster;
 }
 
-observation reported(observation seen)
+observation after_session_error(observation seen)
 {
     seen.was_reported = true;
     return seen;
@@ -124,26 +124,26 @@ TEST_CASE("Health checks are retried as configured")
     {
         cluster.check(absent(1));
         CHECK(cluster.node(1).status == node_status::down);
-        const auto figures = cluster.state.statistics(1);
-        CHECK(figures.total_count == 2);
-        CHECK(figures.fail_count == 1);
-        CHECK(figures.retry_count == 2);
+        const auto check_counts = cluster.state.statistics(1);
+        CHECK(check_counts.total_count == 2);
+        CHECK(check_counts.fail_count == 1);
+        CHECK(check_counts.retry_count == 2);
     }
     SECTION("a success between them ends the check")
     {
         cluster.check(standby(1));
         CHECK(*cluster.state.pause_until_next_check(1) == 20s);
-        const auto figures = cluster.state.statistics(1);
-        CHECK(figures.success_count == 2);
-        CHECK(figures.fail_count == 0);
-        CHECK(figures.retry_count_max == 2);
+        const auto check_counts = cluster.state.statistics(1);
+        CHECK(check_counts.success_count == 2);
+        CHECK(check_counts.fail_count == 0);
+        CHECK(check_counts.retry_count_max == 2);
         cluster.check(absent(1));
         CHECK(cluster.node(1).is_valid());
     }
     SECTION("one failure suffices after a session has reported an error")
     {
         cluster.check(standby(1));
-        cluster.check(reported(absent(1)));
+        cluster.check(after_session_error(absent(1)));
         CHECK(cluster.node(1).status == node_status::down);
         CHECK(cluster.state.statistics(1).fail_count == 1);
     }
@@ -207,7 +207,7 @@ TEST_CASE("A node that must not fail over is checked, counted and never down")
     auto config = with_health_check(three_nodes());
     config.nodes[2].disallow_failover = true;
     auto cluster = checked_cluster(config);
-    for (int i = 0; i < 3; ++i) cluster.check(reported(absent(2)));
+    for (int i = 0; i < 3; ++i) cluster.check(after_session_error(absent(2)));
     CHECK(cluster.node(2).is_valid());
     CHECK(*cluster.state.pause_until_next_check(2) == 20s);
     CHECK(cluster.state.statistics(2).fail_count == 3);

@@ -8,9 +8,10 @@ using namespace pgtorii::ha::test;
 
 namespace {
 
-/// With DNS, node 0 is the Service of the primary. With Patroni, there is no backend.
-cluster_config discovering(config::discovery_source source,
-                           const std::vector<discovered_node>& nodes)
+/// With DNS discovery, node 0 is the primary's Kubernetes Service. With Patroni, no backend is
+/// configured.
+cluster_config config_with_discovery(config::discovery_source source,
+                                     const std::vector<discovered_node>& nodes)
 {
     config::settings settings;
     settings.backend_discovery = source;
@@ -45,8 +46,8 @@ bool gets_sessions(const node_view& node)
 TEST_CASE("A discovered server is verified against ALWAYS_PRIMARY")
 {
     using enum config::discovery_source;
-    world cluster{discovering(dns, {})};
-    cluster.state.on_configuration(discovering(dns, {{1, "a", 5432}}), cluster.at());
+    world cluster{config_with_discovery(dns, {})};
+    cluster.state.on_configuration(config_with_discovery(dns, {{1, "a", 5432}}), cluster.at());
     cluster.see(refused(1, "28P01"));
     CHECK(!cluster.node(1).is_valid());
     const auto own = started_at(standby(1, 2), "a");
@@ -100,7 +101,8 @@ TEST_CASE("A discovered server is verified against ALWAYS_PRIMARY")
             const auto before = cluster.node(1).generation_max;
             REQUIRE(!cluster.ask(admin_request::kind::detach, 1));
             const auto host = std::to_string(i);
-            cluster.state.on_configuration(discovering(dns, {{1, host, 5432}}), cluster.at());
+            cluster.state.on_configuration(config_with_discovery(dns, {{1, host, 5432}}),
+                                           cluster.at());
             cluster.see(started_at(standby(1, 2), host));
             REQUIRE((gets_sessions(cluster.node(1)) && cluster.node(1).generation_min > before));
         }
@@ -110,7 +112,7 @@ TEST_CASE("A discovered server is verified against ALWAYS_PRIMARY")
 
 TEST_CASE("A discovered leader needs the system identifier that Patroni reports")
 {
-    world cluster{discovering(config::discovery_source::patroni, {{0, "a", 5432}})};
+    world cluster{config_with_discovery(config::discovery_source::patroni, {{0, "a", 5432}})};
     const auto report = [&](bool has_leader, std::uint64_t system) {
         cluster.state.on_manager(manager_report{has_leader, has_leader ? 0 : -1, {}, system},
                                  cluster.at());
@@ -133,12 +135,12 @@ TEST_CASE("A discovered leader that restarts at another address keeps its standb
 {
     using enum config::discovery_source;
     std::vector<discovered_node> nodes{{0, "a", 5432, "one"}, {1, "b", 5432, "two"}};
-    world cluster{discovering(patroni, nodes)};
+    world cluster{config_with_discovery(patroni, nodes)};
     cluster.state.on_manager(manager_report{true, 0, {}, 7}, cluster.at());
     cluster.see_all({started_at(primary(0), "a"), started_at(standby(1), "b"), absent(0)});
     CHECK(!gets_sessions(cluster.node(0)));
     nodes.push_back({2, "c", 5432, "one"});
-    cluster.state.on_configuration(discovering(patroni, nodes), cluster.at());
+    cluster.state.on_configuration(config_with_discovery(patroni, nodes), cluster.at());
     cluster.state.on_manager(manager_report{true, 2, {}, 7}, cluster.at());
     const bool has_lost_wal = GENERATE(false, true);
     auto moved = started_at(primary(2), "c");

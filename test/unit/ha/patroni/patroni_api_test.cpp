@@ -52,7 +52,8 @@ TEST_CASE("A node keeps noloadbalance until Patroni lists it without that tag")
 TEST_CASE("A Patroni URL that leads to another cluster does not replace the known cluster")
 {
     // Zero stands for a URL that does not respond, and for no choice.
-    const auto chosen = [](std::initializer_list<std::uint64_t> identifiers, known_cluster known) {
+    const auto chosen_system_identifier = [](std::initializer_list<std::uint64_t> identifiers,
+                                             known_cluster known) {
         std::vector<patroni_answer> answers;
         for (const auto each : identifiers)
             answers.push_back({.failure = each == 0 ? "timeout" : "", .system_identifier = each});
@@ -60,15 +61,15 @@ TEST_CASE("A Patroni URL that leads to another cluster does not replace the know
         CHECK(answer.failure.empty() == (answer.system_identifier != 0));
         return answer.system_identifier;
     };
-    CHECK(chosen({0, 0}, {}) == 0);
-    CHECK(chosen({0, 0, 1}, {}) == 1);
-    CHECK(chosen({2, 1, 1}, {}) == 1);
-    CHECK(chosen({1, 2}, {}) == 0);
-    CHECK(chosen({0, 1, 2}, {}) == 0);
+    CHECK(chosen_system_identifier({0, 0}, {}) == 0);
+    CHECK(chosen_system_identifier({0, 0, 1}, {}) == 1);
+    CHECK(chosen_system_identifier({2, 1, 1}, {}) == 1);
+    CHECK(chosen_system_identifier({1, 2}, {}) == 0);
+    CHECK(chosen_system_identifier({0, 1, 2}, {}) == 0);
     const known_cluster running{.system_identifier = 1, .responds = true};
     const known_cluster stopped{.system_identifier = 1, .responds = false};
-    CHECK(chosen({2, 2, 1}, stopped) == 1);
-    CHECK(chosen({2, 2, 0}, stopped) == 0);
-    CHECK(chosen({2, 2}, running) == 0);
-    CHECK(chosen({2, 2}, stopped) == 2);
+    CHECK(chosen_system_identifier({2, 2, 1}, stopped) == 1);
+    CHECK(chosen_system_identifier({2, 2, 0}, stopped) == 0);
+    CHECK(chosen_system_identifier({2, 2}, running) == 0);
+    CHECK(chosen_system_identifier({2, 2}, stopped) == 2);
 }

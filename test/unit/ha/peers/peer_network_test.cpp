@@ -39,7 +39,7 @@ public:
     watchdog_host(const watchdog_host&) = delete;
     watchdog_host& operator=(const watchdog_host&) = delete;
 
-    watchdog_node_address place() const
+    watchdog_node_address node_address_entry() const
     {
         return {.id = id_, .hosts = {"127.0.0.1"}, .port = port_.local_endpoint().port()};
     }
@@ -79,7 +79,7 @@ public:
                            .number = number, .refusal = std::string(1000, 'x')}});
     }
     /// Returns whether a message from this node has arrived.
-    bool has_from(int member) const
+    bool has_message_from(int member) const
     {
         return std::ranges::any_of(received,
                                    [member](const auto& each) { return each.from == member; });
@@ -125,7 +125,7 @@ bool reaches(boost::asio::io_context& control, const watchdog_host& from, watchd
     to.received.clear();
     return run_until_true(control, [&] {
         from.send(to_id, 1);
-        return to.has_from(from_id);
+        return to.has_message_from(from_id);
     });
 }
 
@@ -171,7 +171,7 @@ TEST_CASE("Two watchdog nodes exchange messages, including the last one before a
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
     watchdog_host two{control, 2};
-    const std::vector all{one.place(), two.place()};
+    const std::vector all{one.node_address_entry(), two.node_address_entry()};
     one.begin(all);
     CHECK(one.network->connection_error(2) == "not connected yet");
     CHECK(one.network->connection_error(3) == "it is not configured");
@@ -198,7 +198,8 @@ TEST_CASE("Three watchdog nodes reconnect after restarts, and reject a node with
     watchdog_host one{control, 1};
     watchdog_host two{control, 2};
     watchdog_host three{control, 3};
-    const std::vector all{one.place(), two.place(), three.place()};
+    const std::vector all{one.node_address_entry(), two.node_address_entry(),
+                          three.node_address_entry()};
     one.begin(all);
     two.begin(all);
     three.begin(all, "sesame");
@@ -241,7 +242,7 @@ TEST_CASE("Watchdog nodes connect over TLS only with valid certificates")
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
     watchdog_host two{control, 2};
-    const std::vector all{one.place(), two.place()};
+    const std::vector all{one.node_address_entry(), two.node_address_entry()};
     one.begin(all, "", tls_of(files, "good"));
     const auto find_causes = [&](std::string_view first_cause, std::string_view second_cause) {
         const auto is_found = [&] {
@@ -299,7 +300,7 @@ TEST_CASE("Watchdog nodes with incompatible settings report the difference, and 
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
     watchdog_host two{control, 2};
-    const std::vector all{one.place(), two.place()};
+    const std::vector all{one.node_address_entry(), two.node_address_entry()};
     one.begin(all, "", nullptr, "!the time=5 s\n");
     two.begin(all, "", nullptr, "!the time=9 s\n");
     const auto is_reported = [&] {
@@ -322,8 +323,8 @@ TEST_CASE("Two watchdog nodes communicate even if only one can connect to the ot
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
     watchdog_host two{control, 2};
-    one.begin({one.place(), two.place()});
-    two.begin({{.id = 1, .hosts = {}, .port = 0}, two.place()});
+    one.begin({one.node_address_entry(), two.node_address_entry()});
+    two.begin({{.id = 1, .hosts = {}, .port = 0}, two.node_address_entry()});
     REQUIRE(reaches(control, one, two, 1, 2));
     REQUIRE(reaches(control, two, one, 2, 1));
 }
@@ -333,17 +334,17 @@ TEST_CASE("A watchdog node is reached at its second address if the first refuses
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
     watchdog_host two{control, 2};
-    auto place = two.place();
-    place.hosts = {"127.0.0.2", "127.0.0.1"};
+    auto dual_address_node = two.node_address_entry();
+    dual_address_node.hosts = {"127.0.0.2", "127.0.0.1"};
     // The address is bound so that no other program can use it, but nothing listens there.
     const boost::asio::ip::address_v4 closed{{127, 0, 0, 2}};
-    const tcp::socket taken{control, tcp::endpoint{closed, place.port}};
-    one.begin({one.place(), place});
+    const tcp::socket taken{control, tcp::endpoint{closed, dual_address_node.port}};
+    one.begin({one.node_address_entry(), dual_address_node});
     REQUIRE(run_until_true(control, [&] {
         return one.network->connection_error(2).starts_with(
             "Connection refused; ");  // one per address
     }));
-    two.begin({{.id = 1, .hosts = {}, .port = 0}, two.place()});
+    two.begin({{.id = 1, .hosts = {}, .port = 0}, two.node_address_entry()});
     REQUIRE(reaches(control, one, two, 1, 2));
 }
 
@@ -351,7 +352,9 @@ TEST_CASE("A watchdog node cannot impersonate another")
 {
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
-    one.begin({one.place(), {.id = 2, .hosts = {}, .port = 0}, {.id = 3, .hosts = {}, .port = 0}});
+    one.begin({one.node_address_entry(),
+               {.id = 2, .hosts = {}, .port = 0},
+               {.id = 3, .hosts = {}, .port = 0}});
     const auto key = derive_watchdog_key(config::secret{"abracadabra"});
     const auto two = std::make_shared<peer_connection>(
         peer_connection::socket{control.get_executor()}, peer_handshake::of_caller(key, 2, 1, {}));
@@ -359,7 +362,7 @@ TEST_CASE("A watchdog node cannot impersonate another")
     bool has_authenticated = false;
     // NOLINTNEXTLINE: the task group keeps the closure alive
     tasks.spawn([&]() -> runtime::awaitable<> {
-        const auto where = literal_address("127.0.0.1", one.place().port);
+        const auto where = literal_address("127.0.0.1", one.node_address_entry().port);
         const bool has_connected = co_await two->connect(*where);
         has_authenticated = has_connected && co_await two->shake_hands();
         if (has_authenticated) two->send_text("s");  // the settings message
@@ -380,9 +383,10 @@ TEST_CASE("Unauthenticated connections block no watchdog node, and are closed")
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
     watchdog_host two{control, 2};
-    const std::vector all{one.place(), two.place()};
+    const std::vector all{one.node_address_entry(), two.node_address_entry()};
     one.begin(all);
-    const tcp::endpoint port{boost::asio::ip::address_v4::loopback(), one.place().port};
+    const tcp::endpoint port{boost::asio::ip::address_v4::loopback(),
+                             one.node_address_entry().port};
     std::deque<tcp::socket> unauthenticated;
     const auto add = [&](std::string_view payload) {
         unauthenticated.emplace_back(control).connect(port);
@@ -410,7 +414,7 @@ TEST_CASE("A hung watchdog node blocks no sender, loses its oldest messages, and
     boost::asio::io_context other_control{1};
     watchdog_host one{control, 1};
     watchdog_host two{other_control, 2};
-    const std::vector all{one.place(), two.place()};
+    const std::vector all{one.node_address_entry(), two.node_address_entry()};
     one.begin(all);
     two.begin(all);
     REQUIRE(run_until_true(control, [&] {

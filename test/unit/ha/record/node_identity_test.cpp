@@ -10,8 +10,8 @@ using namespace pgtorii::ha;
 
 namespace {
 
-/// Each letter is one server.
-cluster_config backends(std::string_view letters)
+/// Each letter is the identity of one server, and its index is the node ID.
+cluster_config config_with_servers(std::string_view letters)
 {
     cluster_config config;
     for (const char letter : letters) {
@@ -22,12 +22,13 @@ cluster_config backends(std::string_view letters)
     return config;
 }
 
-/// node_record::name holds the letter, to show where the entry goes.
-cluster_record recorded(std::string_view letters, int primary)
+/// Each entry is named after its server's letter, so that a test can see where renumbering moves
+/// it.
+cluster_record record_with_servers(std::string_view letters, int primary)
 {
     cluster_record record{.primary = primary, .has_history = true};
     for (const char letter : letters) record.nodes.push_back({.name = {letter}});
-    renumber_nodes(record, backends(letters));
+    renumber_nodes(record, config_with_servers(letters));
     return record;
 }
 
@@ -44,11 +45,11 @@ TEST_CASE("The cluster record follows a server to its new node id")
 {
     const auto check = [](std::string_view after, std::string_view entries, int primary) {
         INFO(after);
-        auto record = recorded("abc", 2);
-        CHECK(renumber_nodes(record, backends(after)) == !entries.starts_with("abc"));
+        auto record = record_with_servers("abc", 2);
+        CHECK(renumber_nodes(record, config_with_servers(after)) == !entries.starts_with("abc"));
         CHECK(entries_of(record) == entries);
         CHECK(record.primary == primary);
-        CHECK_FALSE(renumber_nodes(record, backends(after)));
+        CHECK_FALSE(renumber_nodes(record, config_with_servers(after)));
     };
     check("abc", "abc", 2);
     check("acb", "acb", 1);
@@ -66,13 +67,13 @@ TEST_CASE("Renumbering backends keeps each server's record entry and its role in
     std::mt19937 random{1};
     std::string letters = "abcdefgh";
     for (int i = 0; i < 2000; ++i) {
-        auto record = recorded("abcde", 1);
+        auto record = record_with_servers("abcde", 1);
         record.plan.candidate = 3;
         record.moved = {{.node = 4, .candidate = 3}};
         std::ranges::shuffle(letters, random);
         const auto after = letters.substr(0, 1 + random() % letters.size());
         INFO(after);
-        renumber_nodes(record, backends(after));
+        renumber_nodes(record, config_with_servers(after));
         const auto entries = entries_of(record);
         for (const char letter : std::string_view{"abcde"}) {
             REQUIRE(std::ranges::count(entries, letter) == 1);
@@ -87,9 +88,9 @@ TEST_CASE("Renumbering backends keeps each server's record entry and its role in
 
 TEST_CASE("-D also discards the state of a server that has got a lower id")
 {
-    auto record = recorded("abc", 0);
+    auto record = record_with_servers("abc", 0);
     record.edit(2).state = node_state::detached;
-    apply_statuses(record, {}, backends("ac"));
-    renumber_nodes(record, backends("ac"));
+    apply_statuses(record, {}, config_with_servers("ac"));
+    renumber_nodes(record, config_with_servers("ac"));
     CHECK(record.node(1).state == node_state::rejoining);
 }

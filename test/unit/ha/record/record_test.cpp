@@ -10,7 +10,7 @@ using namespace pgtorii::ha;
 
 namespace {
 
-/// No field has its default value.
+/// Returns a record in which no field has its default value, so that a lost field is noticed.
 cluster_record full_record()
 {
     const failover_record event{1,
@@ -161,7 +161,8 @@ TEST_CASE("A state file of release 0.2.0 is read completely")
     auto state = read_persistent_state(file).state;
     const auto record = record_of(state);
     REQUIRE((record.primary == 1 && record.is_paused && record.slots.size() == 1));
-    // Node 0 was down, and had stopped counting as a synchronous standby.
+    // In the old file, node 0 was down and had stopped counting as a synchronous standby. It is now
+    // read as one that counts.
     auto expected = take_record_text(state.plan);
     const auto left = expected.find(R"("sync":2,"gone":)");
     expected.replace(left, expected.find_first_of(",}", expected.find("gone", left)) - left,

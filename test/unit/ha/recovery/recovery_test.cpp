@@ -51,7 +51,8 @@ std::string text_of(const refusal& why)
     return why.detail.empty() ? why.message : why.message + " / " + why.detail;
 }
 
-std::string answer_to(const cluster_view& view, const config::settings& settings, int node)
+std::string recovery_outcome_for(const cluster_view& view, const config::settings& settings,
+                                 int node)
 {
     const auto planned = plan_recovery(view, settings, node);
     const auto* const refused = std::get_if<refusal>(&planned);
@@ -87,14 +88,16 @@ TEST_CASE("Only a node that is down can be recovered")
 {
     const auto view = four_nodes();
     const auto settings = settings_of_recovery();
-    CHECK(answer_to(view, settings, 2) == "a plan");
-    CHECK(answer_to(view, settings, 0) == "process recovery request failed / primary server cannot "
-                                          "be recovered by online recovery.");
-    CHECK(answer_to(view, settings, 1) == "node recovery failed, node id: 1 is alive");
-    CHECK(answer_to(view, settings, 3) == "node recovery failed, node id: 3 is unused");
+    CHECK(recovery_outcome_for(view, settings, 2) == "a plan");
+    CHECK(recovery_outcome_for(view, settings, 0) ==
+          "process recovery request failed / primary server cannot "
+          "be recovered by online recovery.");
+    CHECK(recovery_outcome_for(view, settings, 1) == "node recovery failed, node id: 1 is alive");
+    CHECK(recovery_outcome_for(view, settings, 3) == "node recovery failed, node id: 3 is unused");
     for (const int unknown : {-1, 4}) {
-        CHECK(answer_to(view, settings, unknown) == "process recovery request failed / node id " +
-                                                        std::to_string(unknown) + " is not valid");
+        CHECK(recovery_outcome_for(view, settings, unknown) ==
+              "process recovery request failed / node id " + std::to_string(unknown) +
+                  " is not valid");
     }
 }
 
@@ -103,13 +106,13 @@ TEST_CASE("Recovery needs streaming replication and a primary")
     auto view = four_nodes();
     auto settings = settings_of_recovery();
     settings.backend_clustering_mode = config::clustering_mode::raw;
-    CHECK(answer_to(view, settings, 2) ==
+    CHECK(recovery_outcome_for(view, settings, 2) ==
           "process recovery request failed / recovery request is only allowed in replication and "
           "streaming replication modes.");
     settings.backend_clustering_mode = config::clustering_mode::streaming_replication;
     view.primary = -1;
     view.nodes[0].status = node_status::down;
-    CHECK(answer_to(view, settings, 2) ==
+    CHECK(recovery_outcome_for(view, settings, 2) ==
           "process recovery request failed / there is no primary server to copy from");
 }
 

@@ -34,7 +34,7 @@ cluster_view view_of(const std::vector<down_reason>& nodes)
     return view;
 }
 
-std::string old_form(std::vector<std::int32_t> numbers)
+std::string binary_status_file(std::vector<std::int32_t> numbers)
 {
     numbers.resize(128);
     std::string bytes(numbers.size() * sizeof(std::int32_t), '\0');
@@ -106,13 +106,13 @@ TEST_CASE("A status file written by Pgpool-II or by hand is read as Pgpool-II re
 
 TEST_CASE("The old binary form of the status file has a number for each node")
 {
-    const auto read = read_status_file(old_form({1, 3, 2, 0}));
+    const auto read = read_status_file(binary_status_file({1, 3, 2, 0}));
     CHECK_FALSE(read.has_no_node_up);
     REQUIRE(read.nodes.size() == 128);
     CHECK(statuses(read.nodes.begin(), read.nodes.begin() + 4) ==
           statuses{usable, down, usable, usable});
-    CHECK(read_status_file(old_form({3, 3})).has_no_node_up);
-    CHECK(read_status_file(old_form({1, 77})).unreadable_line == 1);
+    CHECK(read_status_file(binary_status_file({3, 3})).has_no_node_up);
+    CHECK(read_status_file(binary_status_file({1, 77})).unreadable_line == 1);
     // With more than 73 nodes, the text can be as long as the binary form.
     std::string text = "up\n";
     for (int i = 0; i < 127; ++i) text += "unused\n";
@@ -179,22 +179,22 @@ TEST_CASE("The status file ends up with the last text that was submitted")
     const pgtorii::test::temporary_directory directory;
     const auto path = (directory / "pgpool_status").string();
     boost::asio::io_context context;
-    status_file_writer keeper{context.get_executor(), path};
-    keeper.start();
+    status_file_writer writer_under_test{context.get_executor(), path};
+    writer_under_test.start();
     runtime::task_group end{context.get_executor()};
     SECTION("a symbolic link is replaced, and its target is untouched")
     {
         pgtorii::test::write_file(directory / "precious", "other things");
         std::filesystem::create_symlink(directory / "precious", path);
-        keeper.keep("up\n");
+        writer_under_test.keep("up\n");
     }
     SECTION("many texts are submitted")
     {
-        for (int i = 0; i < 100; ++i) keeper.keep("down\nup\n" + std::to_string(i));
-        keeper.keep("up\n");
-        keeper.keep("");
+        for (int i = 0; i < 100; ++i) writer_under_test.keep("down\nup\n" + std::to_string(i));
+        writer_under_test.keep("up\n");
+        writer_under_test.keep("");
     }
-    end.spawn([&] { return keeper.finish(); });
+    end.spawn([&] { return writer_under_test.finish(); });
     context.run();
     CHECK(pgtorii::test::read_file(path) == "up\n");
     CHECK_FALSE(std::filesystem::is_symlink(path));
@@ -205,11 +205,11 @@ TEST_CASE("The status file ends up with the last text that was submitted")
 TEST_CASE("An unwritable status file does not block the shutdown")
 {
     boost::asio::io_context context;
-    status_file_writer keeper{context.get_executor(), "/nonexistent/pgpool_status"};
-    keeper.start();
+    status_file_writer writer_under_test{context.get_executor(), "/nonexistent/pgpool_status"};
+    writer_under_test.start();
     runtime::task_group end{context.get_executor()};
-    keeper.keep("up\n");
-    end.spawn([&] { return keeper.finish(); });
+    writer_under_test.keep("up\n");
+    end.spawn([&] { return writer_under_test.finish(); });
     context.run();
     CHECK_FALSE(std::filesystem::exists("/nonexistent"));
 }

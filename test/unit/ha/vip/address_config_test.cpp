@@ -11,18 +11,18 @@ using namespace std::chrono_literals;
 
 namespace {
 
-std::optional<interface_binding> binding(std::string_view command,
-                                         std::string_view ip = "10.0.0.100")
+std::optional<interface_binding> binding_in_command(std::string_view command,
+                                                    std::string_view ip = "10.0.0.100")
 {
     return binding_from(command, config::ip_address::parse(ip).value());
 }
 
-interface_binding at(std::string device, int prefix_bits, std::string label = {})
+interface_binding expected_binding(std::string device, int prefix_bits, std::string label = {})
 {
     return {.device = std::move(device), .prefix_bits = prefix_bits, .label = std::move(label)};
 }
 
-config::settings defaults()
+config::settings default_vip_settings()
 {
     config::settings settings;
     settings.delegate_ip = "10.0.0.100";
@@ -40,24 +40,33 @@ config::settings defaults()
 TEST_CASE("The interface and the prefix length are parsed from the usual if_up_cmd")
 {
     // The default, and forms that are found in public configurations.
-    CHECK(binding("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev eth0 label eth0:0") ==
-          at("eth0", 24, "eth0:0"));
-    CHECK(binding("ip addr add $_IP_$/24 dev eth4 label eth4:0") == at("eth4", 24, "eth4:0"));
-    CHECK(binding("/usr/bin/sudo /sbin/ip addr add $_IP_$/23 dev ens160 label ens160:0") ==
-          at("ens160", 23, "ens160:0"));
-    CHECK(binding("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev pbond0 label pbond0:1") ==
-          at("pbond0", 24, "pbond0:1"));
-    CHECK(binding("/usr/sbin/ip addr add 10.0.0.100/24 dev eth0 label eth0:pgpool") ==
-          at("eth0", 24, "eth0:pgpool"));
-    CHECK(binding("sudo -n ip a add $_IP_$/26 dev bond0.120") == at("bond0.120", 26));
-    CHECK(binding("  ip  address\treplace $_IP_$ dev br-lan ") == at("br-lan", 32));
-    CHECK(binding("ip -6 addr add $_IP_$/64 dev eth0", "fd00::1") == at("eth0", 64));
-    CHECK(binding("ip addr add $_IP_$ dev eth0", "fd00::1") == at("eth0", 128));
-    CHECK(binding("ip addr replace $_IP_$/24 dev eth0 valid_lft $_LFT_$ preferred_lft $_LFT_$") ==
-          at("eth0", 24));
-    auto with_broadcast = at("eth0", 24);
+    CHECK(binding_in_command("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev eth0 label eth0:0") ==
+          expected_binding("eth0", 24, "eth0:0"));
+    CHECK(binding_in_command("ip addr add $_IP_$/24 dev eth4 label eth4:0") ==
+          expected_binding("eth4", 24, "eth4:0"));
+    CHECK(
+        binding_in_command("/usr/bin/sudo /sbin/ip addr add $_IP_$/23 dev ens160 label ens160:0") ==
+        expected_binding("ens160", 23, "ens160:0"));
+    CHECK(
+        binding_in_command("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev pbond0 label pbond0:1") ==
+        expected_binding("pbond0", 24, "pbond0:1"));
+    CHECK(binding_in_command("/usr/sbin/ip addr add 10.0.0.100/24 dev eth0 label eth0:pgpool") ==
+          expected_binding("eth0", 24, "eth0:pgpool"));
+    CHECK(binding_in_command("sudo -n ip a add $_IP_$/26 dev bond0.120") ==
+          expected_binding("bond0.120", 26));
+    CHECK(binding_in_command("  ip  address\treplace $_IP_$ dev br-lan ") ==
+          expected_binding("br-lan", 32));
+    CHECK(binding_in_command("ip -6 addr add $_IP_$/64 dev eth0", "fd00::1") ==
+          expected_binding("eth0", 64));
+    CHECK(binding_in_command("ip addr add $_IP_$ dev eth0", "fd00::1") ==
+          expected_binding("eth0", 128));
+    CHECK(binding_in_command(
+              "ip addr replace $_IP_$/24 dev eth0 valid_lft $_LFT_$ preferred_lft $_LFT_$") ==
+          expected_binding("eth0", 24));
+    auto with_broadcast = expected_binding("eth0", 24);
     with_broadcast.has_broadcast = true;
-    CHECK(binding("ip addr add $_IP_$/24 brd + dev eth0 scope global") == with_broadcast);
+    CHECK(binding_in_command("ip addr add $_IP_$/24 brd + dev eth0 scope global") ==
+          with_broadcast);
 }
 
 TEST_CASE("An unrecognized if_up_cmd is left to be run as a command")
@@ -86,14 +95,14 @@ TEST_CASE("An unrecognized if_up_cmd is left to be run as a command")
              "/etc/pgpool-II/aws_eip_if_cmd.sh $_IP_$ UP",
          }) {
         INFO(command);
-        CHECK_FALSE(binding(command));
+        CHECK_FALSE(binding_in_command(command));
     }
 }
 
 TEST_CASE("Pgpool-II's virtual IP parameters work unchanged")
 {
-    const auto found = address_config_of(defaults());
-    CHECK(found.binding == at("eth0", 24, "eth0:0"));
+    const auto found = address_config_of(default_vip_settings());
+    CHECK(found.binding == expected_binding("eth0", 24, "eth0:0"));
     CHECK(found.is_arping);
     CHECK_FALSE(found.has_lifetime());
     CHECK(found.up_command ==
@@ -106,7 +115,7 @@ TEST_CASE("Pgpool-II's virtual IP parameters work unchanged")
 
 TEST_CASE("Virtual IP commands get their directory prefix, and their arguments are quoted")
 {
-    auto settings = defaults();
+    auto settings = default_vip_settings();
     settings.if_up_cmd = "move_ip.sh $_IP_$ $HOME 'a b' $_LFT_$";
     settings.arping_cmd = "true";
     const auto found = address_config_of(settings);
@@ -120,7 +129,7 @@ TEST_CASE("Virtual IP commands get their directory prefix, and their arguments a
 
 TEST_CASE("With a custom if_down_cmd, both it and if_up_cmd are run as commands")
 {
-    auto settings = defaults();
+    auto settings = default_vip_settings();
     settings.if_down_cmd = "/opt/release.sh $_IP_$";
     CHECK_FALSE(address_config_of(settings).binding);
     settings.if_down_cmd = "ip addr del $_IP_$/24 dev eth1";
@@ -131,7 +140,7 @@ TEST_CASE("With a custom if_down_cmd, both it and if_up_cmd are run as commands"
 
 TEST_CASE("Without delegate_ip there is no virtual IP, and the escalation commands remain")
 {
-    auto settings = defaults();
+    auto settings = default_vip_settings();
     settings.delegate_ip.clear();
     settings.wd_escalation_command = "/opt/lead.sh";
     const auto found = address_config_of(settings);

@@ -18,8 +18,8 @@ using texts = std::vector<std::string>;
 using kind = address_order::kind;
 
 /// A host whose kernel has one address at most. Commands run until the test ends them.
-struct host {
-    explicit host(address_config config) : plan(std::move(config)) {}
+struct simulated_vip_host {
+    explicit simulated_vip_host(address_config config) : plan(std::move(config)) {}
 
     void start()
     {
@@ -70,7 +70,7 @@ struct host {
     bool has_address() const { return now < address_until; }
 
     /// Returns the actions that the plan has requested since the last call.
-    texts orders() { return std::exchange(ordered, {}); }
+    texts take_requested_actions() { return std::exchange(requested_actions, {}); }
     texts log() { return std::exchange(logged, {}); }
     bool logs(const std::string& message)
     {
@@ -87,7 +87,7 @@ struct host {
     address_result change_result{.is_done = true};    // the result of `set` and `remove`
     address_result announce_result{.is_done = true};  // the result of `announce`
     std::vector<address_order> commands;
-    texts ordered;
+    texts requested_actions;
     texts logged;
 
 private:
@@ -102,24 +102,24 @@ private:
     {
         address_result how{.is_done = true};
         switch (what.what) {
-        case kind::clear_cache: ordered.emplace_back("clear cache"); break;
+        case kind::clear_cache: requested_actions.emplace_back("clear cache"); break;
         case kind::command:
-            ordered.push_back(what.text);
+            requested_actions.push_back(what.text);
             commands.push_back(what);
             return;
         case kind::set:
-            ordered.push_back(fmt::format("set {}", what.lifetime.count()));
+            requested_actions.push_back(fmt::format("set {}", what.lifetime.count()));
             how = change_result;
             how.is_present = has_address();
             if (how.is_done) address_until = now + what.lifetime;
             break;
         case kind::remove:
-            ordered.emplace_back("remove");
+            requested_actions.emplace_back("remove");
             how = change_result;
             if (how.is_done) address_until = std::min(address_until, now);
             break;
         case kind::announce:
-            ordered.emplace_back("announce");
+            requested_actions.emplace_back("announce");
             how = announce_result;
             break;
         case kind::check:
@@ -132,7 +132,7 @@ private:
     }
 };
 
-address_config native()
+address_config netlink_vip_config()
 {
     return {.text = "10.0.0.100",
             .address = config::ip_address::parse("10.0.0.100"),
@@ -147,9 +147,9 @@ address_config native()
             .de_escalation_command = "resign"};
 }
 
-address_config by_command()
+address_config command_vip_config()
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.binding.reset();
     config.clears_cache = false;
     config.escalation_command.clear();
@@ -161,18 +161,18 @@ address_config by_command()
 
 TEST_CASE("A new leader clears the cache, runs wd_escalation_command, and then adds the virtual IP")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.start();
     node.advance_to(node.now + 60s);
-    CHECK(node.orders().empty());
+    CHECK(node.take_requested_actions().empty());
 
     node.lease();
-    CHECK(node.orders() == texts{"clear cache", "escalate"});
+    CHECK(node.take_requested_actions() == texts{"clear cache", "escalate"});
     CHECK(node.plan.at() == address_step::escalating);
     node.lead(2s);
-    CHECK(node.orders().empty());
+    CHECK(node.take_requested_actions().empty());
     node.finish_command("escalate");
-    CHECK(node.orders() == texts{"set 4", "announce"});
+    CHECK(node.take_requested_actions() == texts{"set 4", "announce"});
     CHECK(node.plan.is_escalated());
     CHECK(node.log() == texts{"watchdog: escalation started",
                               "clearing all the query cache on shared memory",
@@ -182,12 +182,12 @@ TEST_CASE("A new leader clears the cache, runs wd_escalation_command, and then a
 
 TEST_CASE("The virtual IP is renewed with the lease, and announced for ten seconds")
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.escalation_command.clear();
-    host node{config};
+    simulated_vip_host node{config};
     node.start();
     node.lead(30s);
-    const auto orders = node.orders();
+    const auto orders = node.take_requested_actions();
     CHECK(std::ranges::count(orders, "announce") == 11);
     CHECK(std::ranges::count(orders, "set 4") == 31);
     CHECK(node.has_address());
@@ -195,9 +195,9 @@ TEST_CASE("The virtual IP is renewed with the lease, and announced for ten secon
 
 TEST_CASE("The virtual IP has no gaps even if the lease allows a lifetime of only one second")
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.escalation_command.clear();
-    host node{config};
+    simulated_vip_host node{config};
     node.start();
     node.lease(1640ms);
     for (int i = 0; i < 20; ++i) {
@@ -206,19 +206,19 @@ TEST_CASE("The virtual IP has no gaps even if the lease allows a lifetime of onl
         node.lease(1640ms);
         CHECK(node.address_until < node.lease_until);
     }
-    CHECK(std::ranges::count(node.orders(), "set 1") == 21);
+    CHECK(std::ranges::count(node.take_requested_actions(), "set 1") == 21);
 }
 
 TEST_CASE("A leader that steps down removes the virtual IP first")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.start();
     node.lease();
     node.finish_command("escalate");
-    node.orders();
+    node.take_requested_actions();
     node.log();
     node.give_up();
-    CHECK(node.orders() == texts{"remove", "resign"});
+    CHECK(node.take_requested_actions() == texts{"remove", "resign"});
     CHECK_FALSE(node.plan.is_released());
     node.finish_command("resign");
     CHECK(node.plan.is_released());
@@ -229,63 +229,63 @@ TEST_CASE("A leader that steps down removes the virtual IP first")
 
 TEST_CASE("A lease that is not renewed is given up before its end")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.start();
     node.lease();
     node.finish_command("escalate");
-    node.orders();
+    node.take_requested_actions();
     node.advance_to(node.lease_until - 601ms);
-    CHECK(std::ranges::count(node.orders(), "remove") == 0);
+    CHECK(std::ranges::count(node.take_requested_actions(), "remove") == 0);
     node.advance_to(node.lease_until - 600ms);
-    CHECK(node.orders() == texts{"remove", "resign"});
+    CHECK(node.take_requested_actions() == texts{"remove", "resign"});
 
     SECTION("a regained lease starts a new escalation")
     {
         node.lease();
-        CHECK(node.orders().empty());
+        CHECK(node.take_requested_actions().empty());
         node.finish_command("resign");
-        CHECK(node.orders() == texts{"clear cache", "escalate"});
+        CHECK(node.take_requested_actions() == texts{"clear cache", "escalate"});
     }
     SECTION("a de-escalation that hangs delays a new escalation for five seconds")
     {
         node.lead(4s);
-        CHECK(node.orders().empty());
+        CHECK(node.take_requested_actions().empty());
         node.lead(2s);
-        CHECK(node.orders() == texts{"clear cache", "escalate"});
+        CHECK(node.take_requested_actions() == texts{"clear cache", "escalate"});
     }
 }
 
 TEST_CASE("A process that was suspended beyond its lease de-escalates at once")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.start();
     node.lease();
     node.finish_command("escalate");
-    node.orders();
+    node.take_requested_actions();
     node.log();
     node.now += 1min;
     CHECK_FALSE(node.has_address());
     node.advance_to(node.now);
-    CHECK(node.orders() == texts{"remove", "resign"});
+    CHECK(node.take_requested_actions() == texts{"remove", "resign"});
     CHECK(node.logs("leader lease expired 55400 ms before this process noticed"));
 }
 
 TEST_CASE("A lease that has expired or is about to expire starts no escalation")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.start();
     node.plan.on_lease(node.now - 1s, node.now);
     node.lease(500ms);
     CHECK(node.plan.at() == address_step::resting);
-    CHECK(node.orders().empty());
+    CHECK(node.take_requested_actions().empty());
 }
 
 TEST_CASE("An escalation goes on without a command that hangs")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.start();
     node.lead(4500ms);
-    CHECK(node.orders() == texts{"clear cache", "escalate"});
+    CHECK(node.take_requested_actions() == texts{"clear cache", "escalate"});
     node.lead(1s);
     CHECK(node.has_address());
     CHECK(node.logs("wd_escalation_command has not finished yet"));
@@ -295,34 +295,34 @@ TEST_CASE("An escalation goes on without a command that hangs")
 
 TEST_CASE("A de-escalation waits a limited time for wd_escalation_command")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.start();
     node.lease();
-    node.orders();
+    node.take_requested_actions();
     node.give_up();
-    CHECK(node.orders().empty());
+    CHECK(node.take_requested_actions().empty());
     SECTION("it ends")
     {
         node.finish_command("escalate", "exit code 3");
-        CHECK(node.orders() == texts{"resign"});
+        CHECK(node.take_requested_actions() == texts{"resign"});
         CHECK(node.logs("watchdog escalation command failed with exit status: 3"));
     }
     SECTION("it hangs")
     {
         node.advance_to(node.now + 5s);
-        CHECK(node.orders() == texts{"resign"});
+        CHECK(node.take_requested_actions() == texts{"resign"});
     }
 }
 
 TEST_CASE("A failure to add the virtual IP is retried, and logged once")
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.escalation_command.clear();
-    host node{config};
+    simulated_vip_host node{config};
     node.change_result = {.is_done = false, .cause = "No such device"};
     node.start();
     node.lead(10s);
-    const auto tries = node.orders();
+    const auto tries = node.take_requested_actions();
     CHECK(std::ranges::count(tries, "set 4") + std::ranges::count(tries, "set 3") == 11);
     CHECK(node.plan.failure() == "No such device");
     CHECK(node.log() == texts{"watchdog: escalation started",
@@ -336,86 +336,86 @@ TEST_CASE("A failure to add the virtual IP is retried, and logged once")
 
 TEST_CASE("A virtual IP that another program has removed is added and announced again")
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.escalation_command.clear();
-    host node{config};
+    simulated_vip_host node{config};
     node.start();
     node.lead(20s);
-    node.orders();
+    node.take_requested_actions();
     node.address_until = node.now;
     node.lead(2s);
     CHECK(node.has_address());
-    CHECK(std::ranges::count(node.orders(), "announce") >= 1);
+    CHECK(std::ranges::count(node.take_requested_actions(), "announce") >= 1);
     CHECK(node.logs("virtual IP has disappeared, adding it again"));
 }
 
 TEST_CASE("Without CAP_NET_ADMIN, if_up_cmd and if_down_cmd manage the virtual IP")
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.escalation_command.clear();
     config.de_escalation_command.clear();
-    host node{config};
+    simulated_vip_host node{config};
     node.change_result = {
         .is_done = false, .cause = "Operation not permitted", .is_forbidden = true};
     node.start();
     node.lease();
-    CHECK(node.orders() == texts{"clear cache", "set 4", "up"});
+    CHECK(node.take_requested_actions() == texts{"clear cache", "set 4", "up"});
     node.finish_command("up");
-    CHECK(node.orders() == texts{"arping"});
+    CHECK(node.take_requested_actions() == texts{"arping"});
     CHECK(node.logs("successfully acquired the delegate IP:\"10.0.0.100\""));
     node.give_up();
-    CHECK(node.orders() == texts{"down"});
+    CHECK(node.take_requested_actions() == texts{"down"});
     node.finish_command("down");
     CHECK(node.plan.is_released());
 }
 
 TEST_CASE("Without the privilege to send ARP packets, arping_cmd announces the virtual IP")
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.escalation_command.clear();
-    host node{config};
+    simulated_vip_host node{config};
     node.announce_result = {
         .is_done = false, .cause = "Operation not permitted", .is_forbidden = true};
     node.start();
     node.lease();
-    CHECK(node.orders() == texts{"clear cache", "set 4", "announce", "arping"});
+    CHECK(node.take_requested_actions() == texts{"clear cache", "set 4", "announce", "arping"});
     CHECK(node.has_address());
 }
 
 TEST_CASE("An arping_cmd that is not arping runs once, beside our own announcements")
 {
-    auto config = native();
+    auto config = netlink_vip_config();
     config.escalation_command.clear();
     config.announce_command = "tell_router";
     config.is_arping = false;
-    host node{config};
+    simulated_vip_host node{config};
     node.start();
     node.lead(15s);
-    const auto orders = node.orders();
+    const auto orders = node.take_requested_actions();
     CHECK(std::ranges::count(orders, "tell_router") == 1);
     CHECK(std::ranges::count(orders, "announce") == 11);
 }
 
 TEST_CASE("A virtual IP that if_up_cmd adds too late is removed again")
 {
-    host node{by_command()};
+    simulated_vip_host node{command_vip_config()};
     node.start();
     node.lease();
-    CHECK(node.orders() == texts{"up"});
+    CHECK(node.take_requested_actions() == texts{"up"});
     node.give_up();
-    CHECK(node.orders() == texts{"down"});
+    CHECK(node.take_requested_actions() == texts{"down"});
     SECTION("if_up_cmd ends after if_down_cmd")
     {
         node.finish_command("down");
         node.finish_command("up");
-        CHECK(node.orders() == texts{"down"});
+        CHECK(node.take_requested_actions() == texts{"down"});
     }
     SECTION("if_up_cmd ends before if_down_cmd")
     {
         node.finish_command("up");
-        CHECK(node.orders().empty());
+        CHECK(node.take_requested_actions().empty());
         node.finish_command("down");
-        CHECK(node.orders() == texts{"down"});
+        CHECK(node.take_requested_actions() == texts{"down"});
     }
     node.finish_command("down");
     CHECK_FALSE(node.has_address());
@@ -424,70 +424,70 @@ TEST_CASE("A virtual IP that if_up_cmd adds too late is removed again")
 
 TEST_CASE("A new leader waits for a pending removal before it adds the virtual IP")
 {
-    host node{by_command()};
+    simulated_vip_host node{command_vip_config()};
     node.start();
     node.lease();
     node.finish_command("up");
     node.give_up();
-    node.orders();
+    node.take_requested_actions();
     node.advance_to(node.now + 10s);
     node.lease();
     CHECK(node.plan.at() == address_step::raising);
-    CHECK(node.orders().empty());
+    CHECK(node.take_requested_actions().empty());
     node.finish_command("down");
-    CHECK(node.orders() == texts{"up"});
+    CHECK(node.take_requested_actions() == texts{"up"});
 }
 
 TEST_CASE("A virtual IP that comes up while a late if_down_cmd runs is added again")
 {
-    host node{by_command()};
+    simulated_vip_host node{command_vip_config()};
     node.start();
     node.lease();
     node.give_up();
     node.advance_to(node.now + 10s);
     node.lease();
-    CHECK(node.orders() == texts{"up", "down"});
+    CHECK(node.take_requested_actions() == texts{"up", "down"});
     node.finish_command("up");
     CHECK(node.plan.at() == address_step::raising);
     node.finish_command("down");
-    CHECK(node.orders() == texts{"up"});
+    CHECK(node.take_requested_actions() == texts{"up"});
 }
 
 TEST_CASE("if_up_cmd is run again if it sets a lifetime, or if the virtual IP has disappeared")
 {
-    auto config = by_command();
+    auto config = command_vip_config();
     SECTION("the command sets a lifetime")
     {
         config.up_command = "up $_LFT_$";
-        host node{config};
+        simulated_vip_host node{config};
         node.start();
         node.lease();
-        CHECK(node.orders() == texts{"up 3"});
+        CHECK(node.take_requested_actions() == texts{"up 3"});
         node.finish_command("up");
         node.finish_command("arping");
-        node.orders();
+        node.take_requested_actions();
         node.lead(1500ms);
-        CHECK(std::ranges::count(node.orders(), "up 3") == 0);
+        CHECK(std::ranges::count(node.take_requested_actions(), "up 3") == 0);
         node.lead(1s);
-        CHECK(std::ranges::count(node.orders(), "up 3") == 1);
+        CHECK(std::ranges::count(node.take_requested_actions(), "up 3") == 1);
     }
     SECTION("the virtual IP has disappeared")
     {
-        host node{config};
+        simulated_vip_host node{config};
         node.start();
         node.lease();
         node.finish_command("up");
         node.lead(10s);
-        CHECK(std::ranges::count(node.orders(), "up") == 1);
+        CHECK(std::ranges::count(node.take_requested_actions(), "up") == 1);
         node.address_until = node.now;
         node.lead(3s);
-        CHECK(node.orders() == texts{"up"});
+        CHECK(node.take_requested_actions() == texts{"up"});
     }
 }
 
 TEST_CASE("A virtual IP that is already present is used, although if_up_cmd fails")
 {
-    host node{by_command()};
+    simulated_vip_host node{command_vip_config()};
     node.start();
     node.address_until = clock::time_point::max();
     node.lease();
@@ -497,7 +497,7 @@ TEST_CASE("A virtual IP that is already present is used, although if_up_cmd fail
 
 TEST_CASE("A virtual IP that is on no interface must answer a ping")
 {
-    host node{by_command()};
+    simulated_vip_host node{command_vip_config()};
     node.is_in_cloud = true;
     node.start();
     node.lease();
@@ -514,14 +514,14 @@ TEST_CASE("A virtual IP that is on no interface must answer a ping")
         node.finish_command("ask", "exit code 1");
         node.lead(1s);
     }
-    CHECK(node.commands.size() == 1);  // arping
+    CHECK(node.commands.size() == 1);  // only arping is still running
     CHECK(node.plan.failure() == "the virtual IP does not respond");
     CHECK(node.logs("failed to acquire the delegate IP address"));
 }
 
 TEST_CASE("The removal of the virtual IP is attempted five times")
 {
-    host node{by_command()};
+    simulated_vip_host node{command_vip_config()};
     node.start();
     node.lease();
     node.finish_command("up");
@@ -530,7 +530,7 @@ TEST_CASE("The removal of the virtual IP is attempted five times")
         node.finish_command("down", "exit code 1");
         node.advance_to(node.now + 1s);
     }
-    CHECK(node.commands.size() == 1);  // arping
+    CHECK(node.commands.size() == 1);  // only arping is still running
     CHECK(node.plan.is_released());
     CHECK(node.logs("failed to release the delegate IP:\"10.0.0.100\""));
 }
@@ -538,46 +538,48 @@ TEST_CASE("The removal of the virtual IP is attempted five times")
 TEST_CASE(
     "A virtual IP left by an earlier run is removed at startup if it has the configured label")
 {
-    host node{native()};
+    simulated_vip_host node{netlink_vip_config()};
     node.address_until = clock::time_point::max();
     SECTION("it has the configured label")
     {
         node.start();
-        CHECK(node.orders() == texts{"remove"});
+        CHECK(node.take_requested_actions() == texts{"remove"});
         CHECK_FALSE(node.has_address());
     }
     SECTION("it has another label")
     {
         node.label = "eth0";
         node.start();
-        CHECK(node.orders().empty());
+        CHECK(node.take_requested_actions().empty());
         CHECK(node.logs("virtual IP is present on this host, which is not the leader"));
     }
     SECTION("another process holds it with a lifetime")
     {
         node.address_until = node.now + 3s;
         node.start();
-        CHECK(node.orders().empty());
+        CHECK(node.take_requested_actions().empty());
         CHECK(node.log().empty());
     }
 }
 
 TEST_CASE("Without delegate_ip only the commands of the escalation run")
 {
-    host node{{.text = "", .escalation_command = "escalate", .de_escalation_command = "resign"}};
+    simulated_vip_host node{
+        {.text = "", .escalation_command = "escalate", .de_escalation_command = "resign"}};
     node.start();
     node.lease();
     node.finish_command("escalate");
     CHECK(node.plan.is_escalated());
     node.give_up();
     node.finish_command("resign");
-    CHECK(node.orders() == texts{"escalate", "resign"});
+    CHECK(node.take_requested_actions() == texts{"escalate", "resign"});
     CHECK(node.plan.is_released());
 }
 
 TEST_CASE("A reload changes the commands of the escalation")
 {
-    host node{{.text = "", .escalation_command = "old", .de_escalation_command = "old"}};
+    simulated_vip_host node{
+        {.text = "", .escalation_command = "old", .de_escalation_command = "old"}};
     node.start();
     node.plan.reconfigure({.text = "",
                            .clears_cache = true,
@@ -586,7 +588,7 @@ TEST_CASE("A reload changes the commands of the escalation")
     node.lease();
     node.finish_command("escalate");
     node.give_up();
-    CHECK(node.orders() == texts{"clear cache", "escalate", "resign"});
+    CHECK(node.take_requested_actions() == texts{"clear cache", "escalate", "resign"});
 }
 
 TEST_CASE("The virtual IP ends with its lease under any schedule of commands and leases")
@@ -596,7 +598,7 @@ TEST_CASE("The virtual IP ends with its lease under any schedule of commands and
         std::mt19937 random{seed};
         const auto chance = [&random](unsigned percent) { return random() % 100 < percent; };
         const bool is_native = seed % 2 == 0;
-        host node{is_native ? native() : by_command()};
+        simulated_vip_host node{is_native ? netlink_vip_config() : command_vip_config()};
         const auto end_commands = [&node] {
             while (!node.commands.empty()) node.finish_command(node.commands.front().text);
         };

@@ -41,7 +41,7 @@ const interface_binding veth0{.device = "veth0", .prefix_bits = 24, .label = "ve
 
 /// A netlink address dump from Linux 6.18 on a little-endian host: 127.0.0.1, 10.1.1.1 for 4 s,
 /// ::1, fe80::94f8:1eff:fe76:c46b (not yet usable), and fd00::1 for 4 s.
-constexpr std::string_view list =
+constexpr std::string_view netlink_dump_hex =
     "4c000000140002000700000003610000020880fe01000000080001007f000001080002007f000001"
     "070003006c6f0000080008008000000014000600ffffffffffffffffe47e2c00e47e2c00"
     "5000000014000200070000000361000002180000030000000800"
@@ -56,7 +56,7 @@ constexpr std::string_view list =
 
 }  // namespace
 
-// A real kernel has accepted these bytes.
+// A real kernel has accepted the netlink requests that are expected here.
 TEST_CASE("An address is set with a lifetime")
 {
     CHECK(hex(request_to_set(ip("10.1.1.1"), veth0, 3, 4s, 7)) ==
@@ -69,7 +69,7 @@ TEST_CASE("An address is set with a lifetime")
           "540000001400050507000000000000000a40020003000000"
           "14000200fd000000000000000000000000000001"
           "14000100fd000000000000000000000000000001"
-          "1400060000000000040000000000000000000000");  // never preferred
+          "1400060000000000040000000000000000000000");  // a preferred lifetime of 0
 }
 
 TEST_CASE("A broadcast address is the highest one of the network")
@@ -94,7 +94,7 @@ TEST_CASE("An address is removed by its network and device")
 
 TEST_CASE("The kernel's list of addresses is read")
 {
-    const auto answer = read_answer(bytes_of_hex(list), 7);
+    const auto answer = read_answer(bytes_of_hex(netlink_dump_hex), 7);
     CHECK_FALSE(answer.is_over);
     CHECK_FALSE(answer.failure);
     REQUIRE(answer.addresses.size() == 5);
@@ -111,7 +111,7 @@ TEST_CASE("The kernel's list of addresses is read")
     CHECK(answer.addresses[4].lifetime == 4s);
 
     CHECK(read_answer(bytes_of_hex("140000000300020007000000036100000000000000"), 7).is_over);
-    CHECK(read_answer(bytes_of_hex(list), 8).addresses.empty());
+    CHECK(read_answer(bytes_of_hex(netlink_dump_hex), 8).addresses.empty());
 }
 
 TEST_CASE("A netlink error is returned as a system error code")
@@ -131,7 +131,7 @@ TEST_CASE("A netlink error is returned as a system error code")
 
 TEST_CASE("A truncated or corrupted netlink reply is handled safely")
 {
-    const auto whole = bytes_of_hex(list);
+    const auto whole = bytes_of_hex(netlink_dump_hex);
     for (std::size_t size = 1; size < whole.size(); ++size) {
         const auto answer = read_answer(std::span{whole}.first(size), 7);
         const bool is_at_a_border = size == 76 || size == 156 || size == 236 || size == 316;

@@ -33,26 +33,26 @@ TEST_CASE("The leader considers a server down when a majority reports it unreach
         three.machine(id).on_reports(reports_of(lost_server(now), now), three.local(three.at(id)));
         three.run_for(2 * second);
     };
-    const auto judged = [&](cluster_evidence seen) {
+    const auto server_after_votes = [&](cluster_evidence seen) {
         return apply_peer_votes(std::move(seen), three.machine(leader), {},
                                 three.local(three.at(leader)))
             .servers.front();
     };
     send_report(leader);
-    CHECK_FALSE(judged(lost_server({})).is_lost);
-    CHECK_FALSE(judged(lost_server({})).has_failed);
+    CHECK_FALSE(server_after_votes(lost_server({})).is_lost);
+    CHECK_FALSE(server_after_votes(lost_server({})).has_failed);
     SECTION("an administrator alone is enough")
     {
         auto seen = lost_server({});
         seen.servers.front().is_detached = true;
-        CHECK(judged(seen).is_lost);
+        CHECK(server_after_votes(seen).is_lost);
     }
     SECTION("a second node makes a majority")
     {
         send_report((leader + 1) % 3);
-        CHECK(judged(lost_server({})).is_lost);
+        CHECK(server_after_votes(lost_server({})).is_lost);
         three.run_for(60 * second);  // the reports expire
-        CHECK_FALSE(judged(lost_server({})).is_lost);
+        CHECK_FALSE(server_after_votes(lost_server({})).is_lost);
     }
 }
 
@@ -99,18 +99,18 @@ TEST_CASE("A leader detects that only it cannot reach the primary, also with a w
         three.machine(id).on_reports({{.node = 0, .found = found}}, three.local(three.at(id)));
         three.run_for(second);
     };
-    const auto misses = [&] {
+    const auto only_leader_lacks_primary = [&] {
         return only_peers_reach_primary(lost_server({}), 0, three.machine(leader),
                                         three.local(three.at(leader)));
     };
     send_report(leader, server_report::reachability::unreachable);
-    CHECK_FALSE(misses());  // the other node has not reported yet
+    CHECK_FALSE(only_leader_lacks_primary());  // the other node has not reported yet
     send_report(1 - leader, server_report::reachability::unreachable);
-    CHECK_FALSE(misses());
+    CHECK_FALSE(only_leader_lacks_primary());
     send_report(1 - leader, server_report::reachability::answers);
-    CHECK(misses());  // the other node can lead with the vote of the witness
+    CHECK(only_leader_lacks_primary());  // the other node can lead with the vote of the witness
     three.crash(2);
     three.run_for(12 * second);
     send_report(1 - leader, server_report::reachability::answers);
-    CHECK_FALSE(misses());
+    CHECK_FALSE(only_leader_lacks_primary());
 }

@@ -26,7 +26,7 @@ public:
                                local(at(id)));
         run_for(2 * second);
     }
-    down_vote_result judge(down_rules rules = {})
+    down_vote_result down_vote_outcome(down_rules rules = {})
     {
         rules.age_max = 10s;
         return count_down_votes(0, machine(leader()), rules, local(at(leader())));
@@ -46,14 +46,15 @@ TEST_CASE("A server is down when a majority of the watchdog nodes cannot reach i
     three.report(leader, not_seen, 5);
     SECTION("one node is not enough")
     {
-        CHECK_FALSE(three.judge().is_down);
-        CHECK(three.judge({.failover_require_consensus = false}).is_down);
-        CHECK(three.judge({.allow_multiple_failover_requests_from_node = true}).is_down);
+        CHECK_FALSE(three.down_vote_outcome().is_down);
+        CHECK(three.down_vote_outcome({.failover_require_consensus = false}).is_down);
+        CHECK(
+            three.down_vote_outcome({.allow_multiple_failover_requests_from_node = true}).is_down);
     }
     SECTION("two nodes are enough")
     {
         three.report(other, not_seen);
-        const auto verdict = three.judge();
+        const auto verdict = three.down_vote_outcome();
         CHECK(verdict.is_down);
         CHECK(verdict.votes == 2);
         CHECK(verdict.needed == 2);
@@ -61,19 +62,19 @@ TEST_CASE("A server is down when a majority of the watchdog nodes cannot reach i
     SECTION("a server that refuses is alive")
     {
         three.report(other, server_report::reachability::refuses);
-        CHECK_FALSE(three.judge().is_down);
+        CHECK_FALSE(three.down_vote_outcome().is_down);
     }
     SECTION("old reports are ignored")
     {
         three.report(other, not_seen, 1, 9s);
-        CHECK_FALSE(three.judge().is_down);
+        CHECK_FALSE(three.down_vote_outcome().is_down);
     }
     SECTION("without failover_require_consensus only the leader's own report counts")
     {
         three.report(leader, server_report::reachability::answers);
         three.report(other, not_seen);
-        CHECK_FALSE(three.judge({.failover_require_consensus = false}).is_down);
-        CHECK(three.judge({.failover_when_quorum_exists = false}).is_down);
+        CHECK_FALSE(three.down_vote_outcome({.failover_require_consensus = false}).is_down);
+        CHECK(three.down_vote_outcome({.failover_when_quorum_exists = false}).is_down);
     }
 }
 
@@ -84,11 +85,11 @@ TEST_CASE("With two hosts and a witness, the surviving host alone can declare a 
     voting_cluster three{configs};
     const int leader = three.leader();
     three.report(leader, not_seen);
-    CHECK_FALSE(three.judge().is_down);
+    CHECK_FALSE(three.down_vote_outcome().is_down);
     three.crash(1 - leader);
     three.run_for(12 * second);
     three.report(leader, not_seen);
-    CHECK(three.judge().is_down);
+    CHECK(three.down_vote_outcome().is_down);
 }
 
 TEST_CASE("Witnesses do not count toward the majority that declares a server down")
@@ -99,9 +100,10 @@ TEST_CASE("Witnesses do not count toward the majority that declares a server dow
     const int leader = five.leader();
     REQUIRE(leader < 3);
     five.report(leader, not_seen);
-    CHECK_FALSE(five.judge().is_down);
+    CHECK_FALSE(five.down_vote_outcome().is_down);
     five.report((leader + 1) % 3, not_seen);
-    CHECK(five.judge().is_down);  // two of three, although an election needs three of five
+    CHECK(five.down_vote_outcome()
+              .is_down);  // two of three, although an election needs three of five
 }
 
 TEST_CASE("Watchdog nodes report the states that Pgpool-II's tools know")

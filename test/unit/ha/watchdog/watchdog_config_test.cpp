@@ -24,7 +24,8 @@ wd_port3 = 9003
 pgpool_port3 = 9996
 )";
 
-ha::watchdog_config made_from(const std::string& node_id, const std::string& more = {})
+ha::watchdog_config watchdog_config_for_node(const std::string& node_id,
+                                             const std::string& more = {})
 {
     const auto loaded = config::load_text("pgpool.conf", three_members + more);
     REQUIRE_FALSE(loaded.has_errors());
@@ -34,7 +35,7 @@ ha::watchdog_config made_from(const std::string& node_id, const std::string& mor
 std::string refusal_of(const std::string& node_id)
 {
     try {
-        static_cast<void>(made_from(node_id));
+        static_cast<void>(watchdog_config_for_node(node_id));
     } catch (const ha::watchdog_config_error& wrong) {
         return wrong.what();
     }
@@ -45,7 +46,7 @@ std::string refusal_of(const std::string& node_id)
 
 TEST_CASE("The watchdog nodes are taken from the configuration")
 {
-    const auto made = made_from(" 1\n");
+    const auto made = watchdog_config_for_node(" 1\n");
     CHECK(made.consensus.self == 1);
     CHECK(made.own_node().hostname == "db2");
     CHECK(made.own_node().addresses == std::vector<std::string>{"db2", "10.1.0.2"});
@@ -58,8 +59,8 @@ TEST_CASE("The watchdog nodes are taken from the configuration")
 
 TEST_CASE("The watchdog's listen address and election timeout are configurable")
 {
-    const auto made =
-        made_from("3", "wd_listen_address = '*'\nwd_listen_port = 9100\nwd_heartbeat_deadtime = 2");
+    const auto made = watchdog_config_for_node(
+        "3", "wd_listen_address = '*'\nwd_listen_port = 9100\nwd_heartbeat_deadtime = 2");
     CHECK(made.listen_addresses == std::vector<std::string>{"*"});
     CHECK(made.listen_port == 9100);
     CHECK(made.consensus.times.election == 2s);

@@ -190,7 +190,7 @@ TEST_CASE("DDL on roles and tablespaces needs no lookup")
     for (const char* sql : {"CREATE ROLE r", "ALTER ROLE r LOGIN", "GRANT r TO s", "DROP ROLE r",
                             "DROP TABLESPACE s"})
         CHECK(has_no_catalog_names(*analyze(sql, {})));
-    // These fire event triggers.
+    // These statements fire event triggers, which must be looked up in the catalog.
     for (const char* sql : {"DROP OWNED BY r", "CREATE SCHEMA s", "GRANT USAGE ON SCHEMA s TO r",
                             "DROP SERVER s", "CREATE ROLE r; CREATE TABLE t ()"})
         CHECK_FALSE(has_no_catalog_names(*analyze(sql, {})));
@@ -211,5 +211,5 @@ TEST_CASE("The catalog cache keeps the entries in use, within its size limit")
     }
     for (int i = 0; i < 10; ++i) (void)source.store.begin_check(++source.now);
     (void)source.facts("TABLE t");
-    CHECK(source.store.begin_check(++source.now).size() == 3);  // with its name and the environment
+    CHECK(source.store.begin_check(++source.now).size() == 3);  // t, its name, the environment
 }

@@ -18,6 +18,7 @@ namespace {
 const catalog_facts plain_table{
     .tables = {"public.t"}, .written_tables = {"public.t"}, .writes_are_known = true};
 
+/// Returns the statement's possible effects on tables, session state and the catalog.
 verdict verdict_for(const std::string& sql, const catalog_facts* catalog = &plain_table,
                     const verdict_by_name& by_name = {})
 {

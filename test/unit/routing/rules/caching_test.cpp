@@ -13,8 +13,8 @@ namespace {
 
 const catalog_facts one_table{.tables = {"public.t"}};
 
-cache_refusal judged(const std::string& sql, const catalog_facts& catalog = one_table,
-                     const cache_lists& lists = {})
+cache_refusal cache_refusal_for(const std::string& sql, const catalog_facts& catalog = one_table,
+                                const cache_lists& lists = {})
 {
     return judge_caching(*analyze(sql, {}), sql, &catalog, lists);
 }
@@ -34,7 +34,7 @@ TEST_CASE("A read is cached if its result depends only on tables")
          {"SELECT * FROM t", "WITH x AS (SELECT 1) SELECT * FROM x, t", "SELECT 1", "TABLE t",
           "VALUES (1)", "SELECT count(*) FROM t WHERE a = $1", "/*REPLICATION*/ SELECT * FROM t"}) {
         INFO(sql);
-        CHECK(judged(sql) == cache_refusal::none);
+        CHECK(cache_refusal_for(sql) == cache_refusal::none);
     }
     using enum cache_refusal;
     const std::pair<const char*, cache_refusal> rows[] = {
@@ -58,13 +58,14 @@ TEST_CASE("A read is cached if its result depends only on tables")
     };
     for (const auto& [sql, why] : rows) {
         INFO(sql);
-        CHECK(name_of(judged(sql)) == name_of(why));
+        CHECK(name_of(cache_refusal_for(sql)) == name_of(why));
     }
     CHECK(judge_caching(*analyze("SELECT * FROM t", {}), "SELECT * FROM t", nullptr, {}) ==
           catalog_unknown);
     // Writes to the unlisted tables would not invalidate the result.
     const catalog_facts some_tables{.tables = {"public.t"}, .tables_are_all = false};
-    CHECK(judged("/*FORCE QUERY CACHE*/ SELECT * FROM t", some_tables) == catalog_unknown);
+    CHECK(cache_refusal_for("/*FORCE QUERY CACHE*/ SELECT * FROM t", some_tables) ==
+          catalog_unknown);
 }
 
 TEST_CASE("Catalog facts can keep a result out of the cache")
@@ -87,9 +88,9 @@ TEST_CASE("Catalog facts can keep a result out of the cache")
         auto catalog = one_table;
         catalog.*fact = true;
         INFO(name_of(why));
-        CHECK(judged("SELECT * FROM t", catalog) == why);
+        CHECK(cache_refusal_for("SELECT * FROM t", catalog) == why);
         // A client can force caching, unless another client could then get wrong rows.
-        const auto forced = judged("/*FORCE QUERY CACHE*/ SELECT * FROM t", catalog);
+        const auto forced = cache_refusal_for("/*FORCE QUERY CACHE*/ SELECT * FROM t", catalog);
         CHECK(forced == (unforced.contains(why) ? none : why));
     }
 }
@@ -100,15 +101,17 @@ TEST_CASE("The lists of safe and unsafe tables decide whether a result is cached
     const auto with_schema = tables("public.t");
     const auto other = tables("u,public.u");
     for (const auto* each : {&listed, &with_schema}) {
-        CHECK(judged("SELECT * FROM t", one_table, {.unsafe = each}) ==
+        CHECK(cache_refusal_for("SELECT * FROM t", one_table, {.unsafe = each}) ==
               cache_refusal::unsafe_table);
         auto unlogged = one_table;
         unlogged.reads_unlogged_table = true;
-        CHECK(judged("SELECT * FROM t", unlogged, {.safe = each}) == cache_refusal::none);
-        CHECK(judged("SELECT * FROM t", unlogged, {.safe = &other}) ==
+        CHECK(cache_refusal_for("SELECT * FROM t", unlogged, {.safe = each}) ==
+              cache_refusal::none);
+        CHECK(cache_refusal_for("SELECT * FROM t", unlogged, {.safe = &other}) ==
               cache_refusal::unlogged_table);
     }
-    CHECK(judged("SELECT * FROM t", one_table, {.unsafe = &other}) == cache_refusal::none);
+    CHECK(cache_refusal_for("SELECT * FROM t", one_table, {.unsafe = &other}) ==
+          cache_refusal::none);
 }
 
 TEST_CASE("Special time values such as now are matched only as whole words")

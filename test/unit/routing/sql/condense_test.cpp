@@ -13,7 +13,7 @@ using namespace pgtorii::routing;
 
 namespace {
 
-/// How often a text lists a name does not matter.
+/// Removes duplicate names before a comparison, since condensing may change how often one occurs.
 query_facts without_repeated_names(query_facts facts)
 {
     for (auto& each : facts.statements) {

@@ -19,7 +19,7 @@ using pgtorii::test::repeated;
 namespace {
 
 /// Blanks out the repetitions, and collapses each run of spaces.
-std::string shortened(std::string sql)
+std::string without_repetitions(std::string sql)
 {
     const auto size = sql.size();
     blank_repetitions(sql);
@@ -52,7 +52,7 @@ TEST_CASE("A long text is parsed without its repetitions")
     for (const auto* unit : {", 7", ", 'it''s'", ", -7.5", ", $1", ", NULL", ", E'\\n'"}) {
         INFO(unit);
         const auto text = "SELECT * FROM t WHERE a IN (1" + repeated(unit, 5'000) + ") FOR SHARE";
-        const auto left = shortened(text);
+        const auto left = without_repetitions(text);
         CHECK(left.size() < 2'000);
         CHECK(left.ends_with(") FOR SHARE"));
         CHECK(analyze(text, {})->is_parsed);
@@ -61,14 +61,14 @@ TEST_CASE("A long text is parsed without its repetitions")
     for (const auto* unit : {"(1, 'a', now(), '{}'::jsonb, NULL), ", "(DEFAULT, ARRAY[1, 2]), "}) {
         INFO(unit);
         const auto text = "INSERT INTO t VALUES " + repeated(unit, 1'500) + "(f())";
-        CHECK(shortened(text).size() < 6'000);
+        CHECK(without_repetitions(text).size() < 6'000);
         const auto facts = analyze(text, {});
         CHECK(facts->first().kind == statement_kind::insert);
         CHECK(facts->first().functions.back() == "f");
     }
     const auto update = "UPDATE t SET a = CASE" + repeated(" WHEN (b = 1) THEN 'x'", 2'000) +
                         " ELSE g() END WHERE b = 1" + repeated(" OR b = 2", 2'000);
-    CHECK(shortened(update).size() < 5'000);
+    CHECK(without_repetitions(update).size() < 5'000);
     CHECK(analyze(update, {})->first().functions == std::vector<std::string>{"g"});
 }
 
@@ -78,7 +78,7 @@ TEST_CASE("List items that differ in more than constants are kept")
     for (const std::string last : {"f()", "(SELECT a FROM u)", "nextval('s')", "a @+@ b"}) {
         for (const auto& text : {"SELECT 1 IN (" + many + last + ", 1)",
                                  "SELECT 1 WHERE 1 IN (" + many + "1) OR " + last + " OR true"}) {
-            CHECK(shortened(text).find(last) != std::string::npos);
+            CHECK(without_repetitions(text).find(last) != std::string::npos);
         }
     }
     SECTION("names that an earlier statement has used are kept")
@@ -90,9 +90,9 @@ TEST_CASE("List items that differ in more than constants are kept")
     SECTION("short lists are kept, because function arguments are positional")
     {
         const auto call = "set_config('a.b', 'c', false)";
-        CHECK(shortened(std::string{"SELECT "} + call) == std::string{"SELECT "} + call);
+        CHECK(without_repetitions(std::string{"SELECT "} + call) == std::string{"SELECT "} + call);
         const auto list = "SELECT 1 IN (" + repeated("1, ", 98) + "1)";
-        CHECK(shortened(list) == list);
+        CHECK(without_repetitions(list) == list);
     }
 }
 

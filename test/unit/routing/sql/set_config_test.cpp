@@ -12,7 +12,8 @@ namespace {
 
 using namespace std::string_view_literals;
 
-/// The statements that a text assigns with these parameters, separated by semicolons.
+/// Returns the statements that replay a query's set_config() calls with these parameters, separated
+/// by semicolons.
 std::string assigned_by(std::string_view sql, const std::vector<bound_value>& parameters = {})
 {
     const auto facts = analyze(sql, {});

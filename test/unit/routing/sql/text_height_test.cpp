@@ -17,7 +17,7 @@ using namespace pgtorii::routing;
 namespace {
 
 /// How deep the tree nests, by its brackets. Returns 0 if the text is no SQL.
-std::size_t nesting(const std::string& sql)
+std::size_t parse_tree_depth(const std::string& sql)
 {
     const auto result = pg_query_parse(sql.c_str());
     const std::string tree = result.error ? "" : result.parse_tree;
@@ -40,7 +40,7 @@ std::size_t nesting(const std::string& sql)
     return deepest;
 }
 
-/// A value is `#`, a condition `?`, a query `@`.
+/// A grammar for random SQL. `#` stands for a value, `?` for a condition and `@` for a query.
 const std::vector<std::string> values{
     "1",
     "a",
@@ -100,9 +100,9 @@ const std::vector<std::string> queries{
 };
 
 /// Expands placeholders at random until the text reaches `size`, and then with the shortest rules.
-std::string grown(std::mt19937& random, std::size_t size)
+std::string random_nested_query(std::mt19937& random, std::size_t size)
 {
-    // Few rules for each text, so that some of them make chains.
+    // Each text uses only a few grammar rules, so that some of them nest deeply.
     const auto some_of = [&random](const std::vector<std::string>& all) {
         std::vector<std::string> found;
         for (int i = 0; i < 3; ++i) found.push_back(all[random() % all.size()]);
@@ -138,10 +138,10 @@ TEST_CASE("No parse tree is higher than the estimate from its text")
     int parsed = 0;
     std::size_t deepest = 0;
     for (int round = 0; round < pgtorii::test::rounds(4'000); ++round) {
-        const auto text = grown(random, random() % 3'000);
+        const auto text = random_nested_query(random, random() % 3'000);
         const auto estimated = outline(text, {}).height;
         if (estimated > analyze_limits{}.height_max) continue;
-        const auto found = nesting(text);
+        const auto found = parse_tree_depth(text);
         if (found == 0) continue;
         ++parsed;
         deepest = std::max(deepest, found);

@@ -1,4 +1,5 @@
-// Texts that differ in comments and IN lists share their facts, and those equal fresh facts.
+// Queries that differ only in comments and IN lists share one cached analysis (`query_facts`),
+// which must equal a fresh one.
 
 #include "routing/sql/fact_cache.hpp"
 #include "routing/sql/statement_scan.hpp"
@@ -157,7 +158,8 @@ TEST_CASE("Another comment or IN list costs no parse and no memory")
         const auto first = known.find(maker.fill(form));
         CHECK(first->is_parsed == !form.starts_with("no SQL"));
         const auto bytes = known.cache.bytes();
-        // The catalog cache knows a text by the address of its facts.
+        // The pointers must be equal: the catalog cache identifies a query by the address of its
+        // facts.
         for (int i = 0; i < 100; ++i) REQUIRE(known.find(maker.fill(form)) == first);
         CHECK(known.cache.bytes() == bytes);
     }
@@ -187,7 +189,7 @@ TEST_CASE("Similar texts with different facts are kept apart")
           "SELECT current_setting('in_hot' --\n'_standby')", "SELECT 'a' INTO t",
           "SELECT 'pg_temp' INTO t", "CALL p('a')", "CALL p('SET a.b = 1')", "BEGIN /**/",
           "BEGIN \x06", "BEGIN /*a*/"}) {
-        for (int i = 0; i < 3; ++i) known.find(sql);  // parsed, from the table, by its shape
+        for (int i = 0; i < 3; ++i) known.find(sql);  // a parse, then both kinds of cache hit
     }
     const auto first = known.find("SELECT 1 IN ($1), set_config($2, $3, true)");
     CHECK(known.find("SELECT 1 IN ($1), set_config($3, $2, true)") != first);

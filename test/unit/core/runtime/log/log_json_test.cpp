@@ -28,19 +28,19 @@ std::string json(const log::origin& from, const log::entry& what,
     return out;
 }
 
-constexpr log::origin of_session{.application = "psql",
-                                 .process_kind = "CHILD",
-                                 .user = "joe",
-                                 .database = "sales",
-                                 .session = 4711,
-                                 .remote_host = "::1",
-                                 .remote_port = 50000};
+constexpr log::origin example_session_origin{.application = "psql",
+                                             .process_kind = "CHILD",
+                                             .user = "joe",
+                                             .database = "sales",
+                                             .session = 4711,
+                                             .remote_host = "::1",
+                                             .remote_port = 50000};
 
 }  // namespace
 
 TEST_CASE("A JSON entry has the keys of PostgreSQL's jsonlog")
 {
-    CHECK(json(of_session,
+    CHECK(json(example_session_origin,
                {.message = "m", .detail = "d", .hint = "h", .context = "c", .sqlstate = "28P01"}) ==
           R"({"timestamp":"2026-11-22 00:00:00.007 CET","user":"joe","dbname":"sales","pid":12,)"
           R"("remote_host":"::1","remote_port":50000,"session_id":"4711","line_num":1,)"

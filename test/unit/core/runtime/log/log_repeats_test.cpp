@@ -10,7 +10,7 @@ using runtime::log::repeats;
 namespace {
 
 /// Logs entries from one source location, at times that the test sets.
-struct writer {
+struct repeating_logger {
     repeats limiter;
     clock::time_point now{};
     std::string host;
@@ -32,7 +32,7 @@ struct writer {
 
 TEST_CASE("Ten identical log entries are written per second, and the rest are counted")
 {
-    writer log;
+    repeating_logger log;
     CHECK(log.count_of_written("no", 10) == 10);
     CHECK(log.limiter.take_ended(log.now + 999ms).empty());
     SECTION("ten entries cause no summary")
@@ -74,7 +74,7 @@ TEST_CASE("Ten identical log entries are written per second, and the rest are co
 
 TEST_CASE("The memory for tracking repeated log entries is bounded")
 {
-    writer log;
+    repeating_logger log;
     CHECK(log.count_of_written("flood", 20) == 10);
     for (int i = 0; i < 10'000; ++i) REQUIRE(log.writes("text " + std::to_string(i)));
     SECTION("a flood is still recognized after many other texts")

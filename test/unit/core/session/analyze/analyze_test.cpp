@@ -31,26 +31,26 @@ TEST_CASE_METHOD(
     using kind = analyzed_request::kind;
     SECTION("one read")
     {
-        const auto analyzed = analyze(execution(a_read).sync());
+        const auto analyzed = analyze(parse_bind_execute(a_read).sync());
         CHECK(analyzed.what == kind::single_statement);
         CHECK(analyzed.sql == a_read);
     }
     SECTION("a write")
     {
-        CHECK(analyze(execution(a_write).sync()).what == kind::single_statement);
+        CHECK(analyze(parse_bind_execute(a_write).sync()).what == kind::single_statement);
     }
     SECTION("a function that may name prepared statements")
     {
-        CHECK(analyze(execution("SELECT f()").sync()).what == kind::messages);
+        CHECK(analyze(parse_bind_execute("SELECT f()").sync()).what == kind::messages);
     }
     SECTION("no Sync")
     {
-        CHECK(analyze(execution(a_read).flush()).what == kind::messages);
+        CHECK(analyze(parse_bind_execute(a_read).flush()).what == kind::messages);
     }
     SECTION("in a transaction")
     {
         begin_transaction();
-        CHECK(analyze(execution(a_read).sync()).what == kind::single_statement);
+        CHECK(analyze(parse_bind_execute(a_read).sync()).what == kind::single_statement);
     }
 }
 

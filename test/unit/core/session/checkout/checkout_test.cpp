@@ -30,7 +30,7 @@ TEST_CASE_METHOD(stage_fixture, "A request that was canceled in the queue gets n
 
 TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it serves a read")
 {
-    serve("SET work_mem = '8MB'", completed("SET"));
+    serve("SET work_mem = '8MB'", completion_reply("SET"));
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
     CHECK_THAT(standby.received(), Catch::Contains("work_mem") && Catch::Contains("8MB") &&
@@ -38,19 +38,19 @@ TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it
     int node = primary_node;
     SECTION("it accepts them")
     {
-        send_from(standby, completed("SET"));
+        send_from(standby, completion_reply("SET"));
         send_from(standby, one_row("read committed"));
         node = standby_node;
     }
     SECTION("the primary serves if it refuses them")
     {
-        send_from(standby, failed("22023"));
+        send_from(standby, error_and_ready("22023"));
         send_from(standby, one_row("read committed"));
-        // The second attempt starts from the defaults.
+        // pgtorii resets the connection and sends the settings again, which fails too.
         for (const auto* const tag : {"DISCARD PLANS", "RESET", "RESET", "RESET"})
-            send_from(standby, completed(tag));
+            send_from(standby, completion_reply(tag));
         CHECK_THAT(standby.received(), Catch::Contains("8MB"));
-        send_from(standby, failed("22023"));
+        send_from(standby, error_and_ready("22023"));
     }
     SECTION("the primary serves if it is lost")
     {
@@ -68,7 +68,7 @@ TEST_CASE_METHOD(stage_fixture,
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
     CHECK_THAT(standby.received(), Catch::StartsWith("Q(BEGIN"));
-    send_from(standby, completed("BEGIN", 'T'));
+    send_from(standby, completion_reply("BEGIN", 'T'));
     const auto* const link = result_of(checkout);
     REQUIRE(link);
     CHECK(link->node() == standby_node);

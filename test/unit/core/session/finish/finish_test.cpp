@@ -76,22 +76,22 @@ TEST_CASE_METHOD(
     begin_transaction();
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
-    send_from(standby, completed("BEGIN", 'T'));
+    send_from(standby, completion_reply("BEGIN", 'T'));
     auto* const link = result_of(checkout);
     REQUIRE(link);
     send_request(session, *link, request);
-    session.work->retry_buffer.forget();  // as after the first row
+    session.work->retry_buffer.forget();  // forbids a retry, as if rows had been returned
     relay_from(*link);
     const bool is_lost = GENERATE(false, true);
     if (is_lost)
         disconnect(standby);
     else
-        send_from(standby, failed("22012", 'E'));
+        send_from(standby, error_and_ready("22012", 'E'));
 
     auto end = start(end_request());
     CHECK(client.received() == (is_lost ? "E(40001)" : "E(22012)"));
     CHECK_THAT(primary.received(), Catch::StartsWith("Q(ROLLBACK TO SAVEPOINT"));
-    send_from(primary, failed("3B001", 'E'));
+    send_from(primary, error_and_ready("3B001", 'E'));
     CHECK(result_of(end) ==
           (is_lost ? request_outcome::connection_lost : request_outcome::answered));
     CHECK(client.received() == "Z(E)");
@@ -114,7 +114,7 @@ TEST_CASE("At debug3 the end of each request is logged with its own outcome and 
         return test::read_file(directory / "log");
     };
     using Catch::Contains;
-    const auto of_error = log_of(query(a_read), failed("22012"));
+    const auto of_error = log_of(query(a_read), error_and_ready("22012"));
     const auto of_sync = log_of(messages{}.sync(), {});
     if (level == "debug2") {
         CHECK_THAT(of_error + of_sync, !Contains("request finished"));

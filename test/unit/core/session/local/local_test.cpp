@@ -30,7 +30,7 @@ TEST_CASE_METHOD(stage_fixture,
 TEST_CASE_METHOD(stage_fixture, "A command of pgtorii in a failed transaction gets 25P02")
 {
     begin_transaction();
-    serve(a_write, failed("42P01", 'E'));
+    serve(a_write, error_and_ready("42P01", 'E'));
     route(query("SHOW POOL_NODES"));
     CHECK(run(answer_command(session, request)) == request_outcome::answered_locally);
     CHECK(client.received() == "E(25P02) Z(E)");
@@ -44,7 +44,7 @@ TEST_CASE_METHOD(stage_fixture, "A canceled SHOW POOL_PROCESSES aborts its trans
     session.client.wants_cancel = true;
     auto answer = start(answer_command(session, request));
     REQUIRE_THAT(primary.received(), Catch::StartsWith("Q(ROLLBACK TO"));
-    send_from(primary, failed("3B001", 'E'));
+    send_from(primary, error_and_ready("3B001", 'E'));
     CHECK(result_of(answer) == request_outcome::refused);
     CHECK(client.received() == "E(57014) Z(E)");
 }

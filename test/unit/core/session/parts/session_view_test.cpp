@@ -9,7 +9,7 @@ namespace pgtorii::core::session_view_test {
 
 using wide = session_view<client, const lease>;
 
-// A view converts only to a narrower one.
+// A session_view converts only to one with a subset of its parts of the session.
 static_assert(std::is_convertible_v<wide, session_view<client>>);
 static_assert(std::is_convertible_v<wide, session_view<const lease, const client>>);
 static_assert(!std::is_constructible_v<session_view<client, const pinning>, wide>);

@@ -16,7 +16,7 @@ TEST_CASE_METHOD(stage_fixture, "A Query is read only when all of it has arrived
 
 TEST_CASE_METHOD(stage_fixture, "Only the first pipelined request is read, up to its Sync")
 {
-    const auto first = execution(a_read).sync();
+    const auto first = parse_bind_execute(a_read).sync();
     CHECK(read(messages{first}.query(a_write)).type == unit::kind::extended);
     CHECK(request.bytes == first.size());
     CHECK(request.has_end);
@@ -32,11 +32,11 @@ TEST_CASE_METHOD(
     stage_fixture,
     "After a lost connection the rest of an extended request is skipped up to its Sync")
 {
-    relay(execution(a_write).flush());
+    relay(parse_bind_execute(a_write).flush());
     disconnect(primary);
     REQUIRE(run(end_request()) == request_outcome::connection_lost);
     CHECK(client.received() == "E(08007)");
-    CHECK(read(execution(a_write).sync().query(a_read)).type == unit::kind::query);
+    CHECK(read(parse_bind_execute(a_write).sync().query(a_read)).type == unit::kind::query);
     CHECK(client.received() == "Z(I)");
 }
 

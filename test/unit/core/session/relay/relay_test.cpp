@@ -24,7 +24,8 @@ TEST_CASE_METHOD(
     relay(query(a_read));
     SECTION("the standby refuses it with 25006")
     {
-        send_from(standby, messages{}.row_description({"column"}).raw(failed("25006").bytes()));
+        send_from(standby,
+                  messages{}.row_description({"column"}).raw(error_and_ready("25006").bytes()));
     }
     SECTION("the standby goes down before any reply")
     {
@@ -41,7 +42,7 @@ TEST_CASE_METHOD(
 TEST_CASE_METHOD(stage_fixture, "Another error of a standby reaches the client, and is not retried")
 {
     relay(query(a_read));
-    send_from(standby, failed("22012"));
+    send_from(standby, error_and_ready("22012"));
     CHECK(run(end_request()) == request_outcome::answered);
     CHECK(client.received() == "E(22012) Z(I)");
     CHECK(session.client.last_sqlstate() == "22012");
@@ -53,7 +54,7 @@ TEST_CASE_METHOD(stage_fixture, "A read gets 08006 if its standby is lost after 
     relay(query(a_read));
     auto rows = row("1");
     const std::string value(1'000, 'x');
-    for (int i = 0; i < 70; ++i) rows.data_row(std::span{&value, 1});  // more than is held back
+    for (int i = 0; i < 70; ++i) rows.data_row(std::span{&value, 1});  // overflows the retry buffer
     send_from(standby, rows);
     REQUIRE_THAT(client.received(), Catch::StartsWith("T D(1)"));
     disconnect(standby);
@@ -69,12 +70,12 @@ TEST_CASE_METHOD(
 {
     const std::string value = "1";
     const auto bound = messages{}.parse_complete().bind_complete();
-    relay(execution(a_read).flush());
+    relay(parse_bind_execute(a_read).flush());
     CHECK(standby.received() == "P B E H");
     send_from(standby, messages{bound}.data_row(std::span{&value, 1}).command_complete("SELECT 1"));
     CHECK(client.received() == "1 2 D(1) C");
 
-    send_from(client, execution(a_write).sync());
+    send_from(client, parse_bind_execute(a_write).sync());
     CHECK(primary.received() == "P B E S");
     send_from(primary, messages{bound}.command_complete("DELETE 1").ready_for_query('I'));
     CHECK(standby.received() == "S");

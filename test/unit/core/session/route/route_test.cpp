@@ -18,7 +18,7 @@ TEST_CASE_METHOD(stage_fixture,
     }));
     const bool is_extended = GENERATE(false, true);
     CAPTURE(sql, is_extended);
-    CHECK(route(is_extended ? execution(sql).sync() : query(sql)).node == node);
+    CHECK(route(is_extended ? parse_bind_execute(sql).sync() : query(sql)).node == node);
 }
 
 TEST_CASE_METHOD(stage_fixture,
@@ -31,7 +31,7 @@ TEST_CASE_METHOD(stage_fixture,
     }
     SECTION("after a write")
     {
-        serve(a_write, completed("DELETE 1", 'T'));
+        serve(a_write, completion_reply("DELETE 1", 'T'));
         CHECK(route(query(a_read)).node == primary_node);
         CHECK(chosen.choice.reason == routing::reason::transaction_written);
     }

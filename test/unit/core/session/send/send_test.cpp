@@ -28,7 +28,7 @@ TEST_CASE_METHOD(stage_fixture, "A Query is sent to its node alone, and leaves t
 
 TEST_CASE_METHOD(stage_fixture, "A pipelined request is not sent with the one before it")
 {
-    send(execution(a_write).sync().query(a_read));
+    send(parse_bind_execute(a_write).sync().query(a_read));
     CHECK(primary.received() == "P B E S");
     CHECK(session.client.unread().size() == query(a_read).size());
 }
@@ -38,7 +38,7 @@ TEST_CASE_METHOD(
     "A request without its Sync goes on in segments on a standby, and streams to the primary")
 {
     const bool is_read = GENERATE(true, false);
-    send(execution(is_read ? a_read : a_write).flush());
+    send(parse_bind_execute(is_read ? a_read : a_write).flush());
     CHECK((is_read ? standby : primary).received() == "P B E H");
     CHECK(session.work->now.is_segmented() == is_read);
     CHECK(session.work->now.is_streaming() == !is_read);
