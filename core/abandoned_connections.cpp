@@ -13,8 +13,9 @@
 namespace pgtorii::core {
 namespace {
 
-/// Spares sessions that have been active since the host stopped responding, and sessions from the
-/// address of this node or of the server.
+/// Terminates the backends whose client is an unreachable pgtorii host. Spares sessions that have
+/// been active since the host stopped responding, and sessions from the address of this node or of
+/// the server.
 constexpr std::string_view terminate_by_address_sql =
     "SET search_path = pg_catalog; SELECT count(pg_terminate_backend(pid))"
     " FROM pg_stat_activity WHERE backend_type = 'client backend'"
@@ -36,7 +37,8 @@ public:
         const bool is_responsible =
             report.leader == report.self && process_.settings()->wd_terminate_lost_connections;
         for (const auto& each : report.members) {
-            // The state changes to `lost` only after twice the leader's timeout.
+            // Also suspect a watchdog node whose connection has failed, because its state changes
+            // to `lost` only after twice the leader's timeout.
             const bool is_suspect =
                 each.state == ha::watchdog_state::lost ||
                 (each.state == ha::watchdog_state::standby && !each.connection_failure.empty());
@@ -54,7 +56,7 @@ private:
     static constexpr std::chrono::seconds retry_interval{10};
 
     struct lost_host {
-        std::set<int> swept_servers;  // the IDs of the servers that are done
+        std::set<int> swept_servers;  // servers on which the host's backends were terminated
         clock::time_point next_attempt;
     };
 

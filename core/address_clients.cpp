@@ -94,7 +94,8 @@ runtime::descriptor capture_syns(const config::ip_address& address, std::uint32_
     return socket;
 }
 
-/// Sends a packet with its own IP header. The client repeats one that is lost.
+/// Sends a packet that includes its IP header. Errors are ignored, because the client repeats a
+/// lost SYN.
 void send_packet(int socket, std::span<const std::uint8_t> packet, const config::ip_address& to)
 {
     sockaddr_storage target{};
@@ -132,7 +133,8 @@ std::span<const std::uint8_t> prepare_captured_syn(std::span<std::uint8_t> packe
     const auto size = address.is_ipv4() ? word(2) : at.payload + word(4);
     if (size < size_min || size > packet.size() || size % 2 != 0) return {};
     const auto checksum = at.payload + 16;
-    // Both addresses directly precede the segment. Source: RFC 9293, 3.1.
+    // The TCP checksum also covers both IP addresses, which directly precede the segment. Source:
+    // RFC 9293, 3.1.
     std::size_t sum = IPPROTO_TCP + size - at.payload;
     for (std::size_t i = at.source; i < size; i += 2) sum += i == checksum ? 0 : word(i);
     while (sum > 0xffff) sum = (sum & 0xffff) + (sum >> 16U);

@@ -39,8 +39,8 @@ public:
     /// Sends the SYN packets captured so far to the host that has the address now.
     void forward() const;
 
-    /// Lets the listeners accept all connections again. This also ends a hold that a killed process
-    /// has left on the sockets of a service manager.
+    /// Lets the listeners accept all connections again. This also removes a packet filter that a
+    /// killed process has left on the sockets of a service manager.
     static void release(const std::vector<listening_socket>& listeners);
 
 private:

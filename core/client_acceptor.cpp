@@ -19,7 +19,7 @@ enum acceptor_event : std::uint32_t {
     event_pause_over = 2,
 };
 
-/// The kernel holds a TCP connection until its first bytes arrive, for at most a second. A new
+/// Makes the kernel hold a TCP connection until its first bytes arrive, for at most a second. A new
 /// client then wakes its worker once instead of twice.
 void defer_accept(int listener)
 {
@@ -30,7 +30,7 @@ void defer_accept(int listener)
 /// Sends PostgreSQL's error for too many clients, without blocking.
 void refuse(int socket)
 {
-    // The kernel resets a connection that is closed with unread data.
+    // Read first: the kernel resets a connection that is closed with unread data.
     std::array<std::byte, 1024> unread;
     [[maybe_unused]] const auto taken = runtime::receive_some(socket, unread);
     protocol::message_buffer response;
@@ -79,7 +79,8 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
             events_.yield(event_arrival);
             return;
         }
-        // A new connection waits in the listen backlog if a login will end or be closed soon.
+        // At the client limit, leave a new connection in the listen backlog if a login in progress
+        // will end or be closed soon.
         const bool is_full = !has_capacity();
         if (is_full && !home_.services.pressure.is_empty()) {
             listener.is_readable = runtime::has_input(listener.fd());

@@ -197,7 +197,8 @@ private:
             std::ranges::any_of(conf_.cluster.nodes, &ha::node_config::always_primary);
         if (has_fixed_primary) return;
         for (const auto& each : extra) report(each);
-        // A server that does not respond may be the primary, and has already been reported.
+        // Report a missing primary only if all servers respond. One that does not may be the
+        // primary, and has already been reported.
         if (!primary_ && all_respond_) {
             report(severity::error, conf_.file, "there is no primary: all servers are standbys",
                    "Run SELECT pg_promote() on the standby that should become the primary.");
@@ -228,10 +229,11 @@ private:
         if (const auto broken =
                 problems::find_broken_stream(*evidence_.find(standby.node), primary))
             return report(*broken);
-        // With synchronous_mode, check_synchronous() reports a wrong name as an error.
+        // With synchronous_mode, check_synchronous() reports a wrong application_name as an error.
         if (primary_ && !conf_.cluster.failover.owns_standby_names()) check_name(standby);
     }
 
+    /// Warns if the standby's backend_application_name is in no server's pg_stat_replication.
     void check_name(const server_facts& standby)
     {
         const auto& name = conf_.node(standby.node).application_name;

@@ -80,7 +80,7 @@ process_user find_process_user(const std::filesystem::path& pid_file);
 /// Checks whether the user can run `program`, which is a path or a name to search in PATH.
 program_facts inspect_program(const std::string& program, const process_user& account);
 
-/// Returns the finding for a program, or nullopt if it can be run.
+/// Returns the error or warning that explains `facts.fault`, or nullopt if the program can be run.
 std::optional<config::diagnostic> check_program(const std::string& file, std::string_view parameter,
                                                 const program_facts& facts,
                                                 const process_user& account);

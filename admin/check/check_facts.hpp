@@ -16,10 +16,11 @@
 #include <string>
 #include <vector>
 
-/// The data that `pgtorii check` collects. The other files of this folder derive findings from it.
+/// The data that `pgtorii check` collects. The other files of this folder derive its findings
+/// (errors, warnings and notices) from that data.
 namespace pgtorii::admin::check {
 
-/// The application_name of the probes.
+/// The application_name with which `pgtorii check` connects to the servers.
 inline constexpr const char* application_name = "pgtorii check";
 
 using problems::configuration;
@@ -64,7 +65,8 @@ struct server_facts {
     int node = 0;
     attempt role_check;  ///< The replication check, which detects the server's role.
     std::optional<user_privileges> rights;  ///< Nullopt if the privileges could not be read.
-    std::vector<attempt> other_logins;      ///< The logins that use another user or database.
+    /// Pgtorii's logins with another user or database than that of `role_check`.
+    std::vector<attempt> other_logins;
     rewind_facts rewind{};
     replication_facts replication{};
     rehearsal_facts rehearsal{};
@@ -106,6 +108,7 @@ struct cluster_facts {
     std::string login_trigger_databases;  ///< A comma-separated list of names.
     /// The server requires a password from sr_check_user, and so probably from all users.
     bool requires_passwords = false;
+    /// The results for the entries of pool_passwd.
     std::vector<password_test> secrets;
     std::map<std::string, ha::observation>
         password_command_logins;  ///< The results of logins with server_password_command, by user.

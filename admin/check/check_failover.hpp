@@ -7,7 +7,7 @@
 
 namespace pgtorii::admin::check {
 
-/// Finds settings that would block any failover. rehearsal.hpp checks the individual candidates.
+/// Finds settings that would block any failover. rehearsal.hpp checks the individual standbys.
 std::vector<config::diagnostic> check_failover(const configuration& conf,
                                                const cluster_facts& facts);
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-/// Formats the findings of `pgtorii check`.
+/// Formats the findings (errors, warnings and notices) of `pgtorii check`.
 namespace pgtorii::admin::check {
 
 /// Returns a finding about a file or a server. Control characters are escaped, so the message and
@@ -21,11 +21,12 @@ std::string place_of(const ha::node_config& node);
 /// Returns why a probe failed: the server's error message, or else the connection error.
 std::string cause_of(const ha::observation& observed);
 
-/// Returns a problem as a finding on its node, or else on `file`.
+/// Converts a problem, as `pgtorii status` lists it, to a finding of `pgtorii check`. The finding
+/// names the problem's node, or `file` if it has none.
 config::diagnostic as_finding(const configuration& conf, const problems::problem& item,
                               const std::string& file);
 
-/// Converts several problems to findings, with pgpool.conf as the file.
+/// Calls as_finding() for each problem, with pgpool.conf as the file.
 std::vector<config::diagnostic> as_findings(const configuration& conf,
                                             const std::vector<problems::problem>& all);
 

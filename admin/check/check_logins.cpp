@@ -67,7 +67,8 @@ diagnostic finding_of(const configuration& conf, const ha::node_config& node, co
         conf.file);
 }
 
-/// Returns nullopt if the stored password works, or if the test was inconclusive.
+/// Returns the error to report for a pool_passwd entry that failed its test on `node`. Returns
+/// nullopt if the password works, or if the test was inconclusive.
 std::optional<diagnostic> finding_of(const configuration& conf, const ha::node_config& node,
                                      const password_test& secret)
 {
@@ -106,7 +107,7 @@ std::optional<diagnostic> finding_of(const configuration& conf, const ha::node_c
                         quoted_user, node.id, cause_of(observed)),
             advice);
     }
-    // pg_hba.conf may admit the user to other databases than the one that was tried.
+    // Not an error: pg_hba.conf may admit the user to other databases than the one that was tried.
     if (problems::is_hba_refusal(rejection_of(observed))) return std::nullopt;
     if (observed.sqlstate == "28000") {
         return report(
@@ -217,7 +218,8 @@ std::vector<diagnostic> check_secrets(const configuration& conf, const cluster_f
     }
     for (const auto& [user, observed] : facts.password_command_logins) {
         const bool needs_tls = observed.failure == ha::errc::password_needs_tls;
-        // pg_hba.conf may permit other databases than the one that was tried.
+        // Report only failed authentication (class 28) or missing TLS. Skip a rejection by
+        // pg_hba.conf, which may permit other databases than the one that was tried.
         if (!needs_tls && (!observed.sqlstate.starts_with("28") ||
                            problems::is_hba_refusal(rejection_of(observed))))
             continue;

@@ -92,6 +92,7 @@ bool has_server_user_everywhere(const config::settings& values)
            std::ranges::all_of(values.server_user_list, item_has_server_user);
 }
 
+/// Connects to the servers and other configured services, and collects the cluster_facts.
 class prober {
 public:
     prober(const configuration& conf, const core::login_rules_ptr& users, runtime::tls_contexts tls)
@@ -177,7 +178,8 @@ private:
         }
     }
 
-    /// Repeats logins from pool_passwd that the primary has accepted.
+    /// Tests whether a failover candidate accepts the pool_passwd logins that the primary has
+    /// accepted, and records the first that fails.
     awaitable<void> test_client_logins(server_facts& candidate)
     {
         constexpr int count_max = 20;
@@ -333,7 +335,8 @@ private:
     {
         const auto node = node_of(server.node, server.role_check.by.as);
         ha::sql_connection connection(executor_, node, tls_, node.check_timeout);
-        // pg_read_all_stats exists since PostgreSQL 10.
+        // The role pg_read_all_stats is looked up in pg_roles, because it exists only since
+        // PostgreSQL 10.
         const std::string query =
             "SELECT u.rolsuper, u.rolsuper OR EXISTS (SELECT 1 FROM pg_catalog.pg_roles r WHERE"
             " r.rolname = 'pg_read_all_stats' AND pg_catalog.pg_has_role(r.oid, 'USAGE'))"
@@ -403,7 +406,7 @@ private:
     {
         const auto node = node_of(facts_.queried_node, queried_server().role_check.by.as);
         ha::sql_connection connection(executor_, node, tls_, node.check_timeout);
-        // The column dathasloginevt exists only since PostgreSQL 17.
+        // to_json() avoids an error before PostgreSQL 17, which added the column dathasloginevt.
         const std::string query =
             "SELECT pg_catalog.string_agg(pg_catalog.quote_ident(datname), ', ' ORDER BY datname)"
             " FROM pg_catalog.pg_database d WHERE pg_catalog.to_json(d) ->> 'dathasloginevt' = "
@@ -509,7 +512,8 @@ private:
             tried.is_same_verifier = co_await compare_verifier(user, known);
             co_return tried;
         }
-        // The server sends the salt to any client, and each password change generates a new salt.
+        // Only a superuser can read the server's verifier, so compare the salts. The server sends
+        // the salt to any client, and each password change generates a new salt.
         const auto challenge = co_await challenge_of(as);
         if (challenge.scram &&
             own->salt != std::string(challenge.scram->salt.begin(), challenge.scram->salt.end()))

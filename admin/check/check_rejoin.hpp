@@ -15,8 +15,8 @@ std::vector<config::diagnostic> check_rejoin(const configuration& conf, const cl
 inline constexpr const char* rejoin_pgpass_name = "rejoin.pgpass";
 inline constexpr const char* rejoin_pcppass_name = "rejoin.pcppass";
 
-/// Tests the passwords in those files against pcp.conf and each server. Otherwise a wrong one would
-/// go unnoticed until a failover.
+/// Tests the passwords in rejoin.pcppass and rejoin.pgpass against pcp.conf and each server.
+/// Otherwise a wrong one would go unnoticed until a failover.
 std::vector<config::diagnostic> check_rejoin_credentials(const configuration& conf,
                                                          const cluster_facts& facts,
                                                          const std::string& pcp_file,

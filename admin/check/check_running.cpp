@@ -11,6 +11,7 @@
 namespace pgtorii::admin::check {
 namespace {
 
+/// The codes of the problems that only the running pgtorii can detect.
 constexpr std::string_view codes_of_running_process[] = {"secret_rejected",
                                                          "secret_refresh_failed"};
 

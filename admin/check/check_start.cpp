@@ -87,7 +87,8 @@ public:
             check_bindable(values.listen_addresses.items, values.port, "port");
     }
 
-    /// These findings are warnings, because pgtorii starts without its PCP and REST ports.
+    /// Checks that pcp_port and rest_port can be bound. A failure is only a warning, because
+    /// pgtorii starts without its PCP and REST ports.
     void check_admin_ports()
     {
         const auto& values = conf_.values;
@@ -124,13 +125,14 @@ public:
     std::vector<config::diagnostic> take() { return std::move(findings_); }
 
 private:
-    /// systemd creates this directory (RuntimeDirectory) only while the service runs.
+    /// Whether `directory` is the service's RuntimeDirectory, which exists only while the service
+    /// runs.
     static bool is_created_by_systemd(const std::filesystem::path& directory)
     {
         return directory == "/run/pgtorii" && has_systemd_service();
     }
 
-    /// The service cannot write under /etc (ProtectSystem).
+    /// Whether pgpool.conf is under /etc, where the systemd service cannot write (ProtectSystem).
     bool is_under_etc() const { return conf_.file.starts_with("/etc/"); }
 
     /// Whether pgtorii cannot keep its files beside pgpool.conf.

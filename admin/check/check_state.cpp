@@ -51,7 +51,8 @@ public:
                    "After the start, check the primary with SHOW POOL_NODES.");
         if (const auto paused = problems::find_paused_failover(conf_, stored_.record))
             report(*paused);
-        // Patroni's leader overrides the state file.
+        // With Patroni, the primary in the state file is not checked: Patroni's leader overrides
+        // it.
         if (conf_.cluster.compares_histories() && !rules.asks_patroni) check_primary();
         for (const auto& each : evidence_.servers) {
             if (each.answers) check_node(each);
@@ -100,7 +101,8 @@ private:
             std::ranges::find_if(evidence_.servers, &ha::server_evidence::is_writable);
         if (writable == evidence_.servers.end()) return;
         if (!record_.has_history) {
-            // check_cluster() reports several primaries.
+            // Report only a sole writable server. If there are several, check_cluster() reports
+            // them.
             const auto first = ha::choose_first_primary(record_, evidence_);
             if (first.node < 0 &&
                 std::ranges::count_if(evidence_.servers, &ha::server_evidence::is_writable) == 1)

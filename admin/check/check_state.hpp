@@ -8,7 +8,7 @@
 
 namespace pgtorii::admin::check {
 
-/// The contents of pgtorii_ha and pgpool_status, combined as at startup.
+/// The contents of the state files pgtorii_ha and pgpool_status, combined as at startup.
 struct stored_state {
     ha::cluster_record record;
     bool is_corrupt = false;

@@ -113,7 +113,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
     auto files = core::login_files_in_use(call, outcome.values);
     files.push_back(call.config_file);
     const auto report = config::report_of(outcome, fmt::format("{}", fmt::join(files, ", ")));
-    // The summary stays the last line.
+    // Print the failover predictions before the report's last line, which is its summary.
     const auto summary = report.text.rfind('\n', report.text.size() - 2) + 1;
     out << report.text.substr(0, summary);
     for (const auto& each : predictions) out << each << '\n';

@@ -170,7 +170,8 @@ private:
         }
     }
 
-    /// Only the standbys that stream directly from the primary confirm commits.
+    /// Warns if commits wait now, or would after the failure of one standby. Only the standbys that
+    /// stream directly from the primary confirm commits.
     void check_standby_failure(const server& primary)
     {
         const int needed = required_confirmations(primary);
@@ -231,7 +232,8 @@ private:
                "or set failover_synchronous_guard = off.");
     }
 
-    /// A standby connects to a new primary only when it has replayed the WAL that it has.
+    /// Returns what can delay WAL replay on the standby, or "". It matters because a standby
+    /// connects to a new primary only when it has replayed the WAL that it has.
     static std::string_view replay_obstacle(const server_facts& standby)
     {
         const auto& facts = standby.role_check.observed.facts;
@@ -294,7 +296,7 @@ private:
     const ha::failover_config& rules_;
     const cluster_facts& facts_;
     ha::cluster_evidence evidence_;
-    ha::cluster_record names_;  // only the names that nodes had as standbys
+    ha::cluster_record names_;  // holds only the application_name that each node had as a standby
     std::vector<config::diagnostic> findings_;
 };
 

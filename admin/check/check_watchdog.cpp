@@ -15,7 +15,8 @@ namespace {
 
 using config::severity;
 
-/// Checks a command that pgtorii runs because it lacks `capability`, or can't replace the command.
+/// Checks if_up_cmd, if_down_cmd or arping_cmd. pgtorii runs such a command if it lacks the Linux
+/// `capability` to manage the virtual IP itself, or has no built-in equivalent of the command.
 std::optional<config::diagnostic> check_privileged(const std::string& file, const command& cmd,
                                                    const process_user& account,
                                                    std::string_view capability, bool has_capability)
@@ -101,7 +102,8 @@ std::vector<config::diagnostic> check_peers(const configuration& conf, const clu
         for (const int id : missing)
             found.push_back(problems::lost_watchdog_node(id, "could not connect to it"));
     }
-    // A headless Service has no address before its first pod starts.
+    // Report unresolved peers only while pgtorii runs: in Kubernetes, a headless Service has no
+    // address before its first pod starts.
     for (const auto& name : facts.unresolved_peers) {
         if (is_running) found.push_back(problems::unresolved_peer(name));
     }

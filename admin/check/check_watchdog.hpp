@@ -6,7 +6,7 @@
 
 namespace pgtorii::admin::check {
 
-/// Checks whether this host can lead the watchdog: the virtual IP, the commands around it,
+/// Checks whether this host can be the watchdog leader: the virtual IP, the escalation commands,
 /// trusted_servers and work_dir. Runs no command and changes no address.
 std::vector<config::diagnostic> check_watchdog(const configuration& conf,
                                                const process_user& account);

@@ -16,7 +16,7 @@ struct detection_time {
     double hung_server = 0;  ///< The server accepts connections, but does not respond.
 };
 
-/// A setting of zero means never.
+/// Converts a period or timeout to seconds. Zero disables it, and becomes infinity.
 double seconds_or_never(std::chrono::milliseconds setting)
 {
     return setting.count() == 0 ? std::numeric_limits<double>::infinity()

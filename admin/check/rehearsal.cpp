@@ -45,7 +45,7 @@ std::string lower_settings(const server_facts& standby, const server_facts& prim
     return fmt::format("{}", fmt::join(lower, ", and "));
 }
 
-/// Predicts the result of a failover to one candidate.
+/// Predicts the result of a failover to one standby, the candidate for promotion.
 class candidate_rehearsal {
 public:
     candidate_rehearsal(const configuration& conf, const cluster_facts& facts,
@@ -60,6 +60,8 @@ public:
     {
     }
 
+    /// Returns the prediction, such as "ready" or "at risk: ...". `related` has the findings of
+    /// other checks that affect a failover.
     std::string verdict(const std::vector<config::diagnostic>& related)
     {
         if (const auto why = why_not_candidate(); !why.empty()) return "not a candidate: " + why;
@@ -89,7 +91,7 @@ private:
         return conf_.node(candidate_.node).failover_priority == 0 ? "its priority is 0" : "";
     }
 
-    /// Returns why the candidate cannot be promoted at all.
+    /// Returns why the candidate cannot be promoted at all, or an empty string.
     std::string why_not_promotable() const
     {
         const auto& own = state_of(candidate_);

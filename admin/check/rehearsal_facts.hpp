@@ -28,7 +28,9 @@ struct rehearsal_facts {
     std::string client_hba_hash{};
     /// The first user of pool_passwd that the primary accepts and this server does not.
     std::optional<rejection> rejected_client{};
-    std::map<int, stream_test> streams{};  ///< Keyed by the candidate's node ID.
+    /// The tests of replication from each failover candidate to this server, by the candidate's
+    /// node ID.
+    std::map<int, stream_test> streams{};
 };
 
 }  // namespace pgtorii::admin::check

@@ -28,7 +28,8 @@ struct stream_error {
     std::string_view hint;  ///< Empty if the error does not imply that a failover would fail.
 };
 
-/// The first match wins. With sslmode=prefer, libpq may report two errors.
+/// The errors of a test replication connection. The first match wins, which matters because libpq
+/// may report two errors with sslmode=prefer.
 constexpr stream_error stream_errors[] = {
     {"*'does not match host name'*",
      "the certificate of node {to} does not match host name \"{host}\"",
@@ -53,7 +54,8 @@ constexpr stream_error stream_errors[] = {
     {"*", "it could not open a replication connection to that node",
      "The server log of node {from} has the cause."}};
 
-/// COPY TO PROGRAM returns no output, so the exit status carries the index into stream_errors.
+/// The replication test runs psql through COPY TO PROGRAM, which returns no output. So it reports
+/// an error by exiting with this status plus the index into stream_errors.
 constexpr std::size_t first_error_status = 10;
 
 /// Returns SQL that tests the replication connection, and whose result is the test's exit status.

@@ -9,8 +9,8 @@ namespace pgtorii::admin::check {
 runtime::awaitable<rehearsal_facts> read_rehearsal_facts(ha::order_target target);
 
 /// Connects from the host of `target.node` to `target.other`, with the primary_conninfo that a
-/// failover would give it. A primary also tries the candidate's setting, as it does when it
-/// rejoins.
+/// failover would give it. A primary also tries the primary_conninfo of `target.other`, as it does
+/// when it rejoins.
 runtime::awaitable<stream_test> test_stream(ha::order_target target, bool is_standby);
 
 }  // namespace pgtorii::admin::check

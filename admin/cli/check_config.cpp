@@ -41,7 +41,8 @@ runtime::tls_contexts check_certificates(const config::settings& values, const s
     return {};
 }
 
-/// Reports at most warnings, because pgtorii, like Pgpool-II, starts without a valid pcp.conf.
+/// Checks pcp.conf. Reports at most warnings, because pgtorii, like Pgpool-II, starts without a
+/// valid pcp.conf.
 void check_pcp_users(const std::string& file, std::vector<diagnostic>& diagnostics)
 {
     if (is_absent_file(file)) {

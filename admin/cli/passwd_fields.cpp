@@ -71,7 +71,8 @@ std::string pool_passwd_path(const std::string& config_file)
     return std::filesystem::path{config_file}.parent_path() / settings_in(config_file).pool_passwd;
 }
 
-/// The service must be able to read a file that root creates. An existing file is not changed.
+/// When run as root, creates `path` so that the user of the pgtorii service can read it. An
+/// existing file is not changed.
 void create_for_service(const std::string& path, const std::string& config_file)
 {
     struct stat config_status{};
@@ -158,7 +159,8 @@ password_encoder::password_encoder(const options& opts, const secret_prompt& pro
 {
 }
 
-/// A verifier works only with servers that store the identical one, so it must use their salt.
+/// Returns a SCRAM verifier for pool_passwd. It works only with servers that store the identical
+/// one, so it must use their salt.
 secret password_encoder::make_verifier(std::string_view user, const secret& password) const
 {
     const auto values = config_file_.empty() ? config::settings{} : settings_in(config_file_);

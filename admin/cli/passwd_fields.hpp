@@ -38,6 +38,7 @@ private:
 struct password_line {
     enum class kind : std::uint8_t { pair, blank, invalid };
 
+    /// The line number, starting at 1.
     std::size_t number = 0;
     kind what = kind::pair;
     std::string user;
@@ -51,6 +52,7 @@ std::vector<password_line> read_password_lines(const std::string& path);
 config::secret password_of(const options& opts, const secret_prompt& prompt,
                            std::string_view label);
 
+/// Rejects a user name that is empty or contains a line break or NUL.
 void check_user(std::string_view user);
 
 /// Creates pool_key beside pgpool.conf, if there is no key yet and nothing is encrypted.

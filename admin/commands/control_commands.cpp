@@ -17,6 +17,7 @@ namespace pgtorii::admin::control {
 
 namespace {
 
+/// The output and exit code of a subcommand.
 struct report {
     json::value body;  ///< The output for --json. It has the key "error" if the command has failed.
     std::string text{};  ///< The output without --json.
@@ -34,7 +35,8 @@ json::value body_or_throw(control_response response)
     return std::move(response.body);
 }
 
-/// Returns /api/servers once the server is in use, or after a few seconds.
+/// Polls /api/servers until sessions can use the server `id`, for at most 3 seconds. Returns the
+/// last response.
 json::value wait_until_serving(control_client& process, const json::value& id)
 {
     using namespace std::chrono_literals;

@@ -34,7 +34,7 @@ constexpr flag_row flags[] = {
     {"", "help", &options::wants_help, "show this help"},
 };
 
-/// getopt_long returns this plus the index in `flags`.
+/// For an option in `flags`, getopt_long returns this code plus the option's index.
 constexpr int first_flag_code = 256;
 
 bool applies_to(const flag_row& row, std::string_view command)

@@ -45,7 +45,7 @@ double number(const json::value& object, std::string_view key)
     return value.is_number() ? value.to_number<double>() : 0;
 }
 
-/// Uses the units and thresholds of pg_size_pretty().
+/// Formats a number of bytes with the units and thresholds of pg_size_pretty().
 std::string size_text(double size)
 {
     for (const auto* const unit : {"bytes", "kB", "MB", "GB"}) {
@@ -100,12 +100,13 @@ std::string servers_text(const json::value& status)
     std::vector<row> rows{{"ID", "Name", "Address", "Role", "Status", "Upstream", "Replication",
                            "Lag", "Timeline", "Connections"}};
     for (const auto& each : items(status, "servers")) {
-        // "waiting" means only that no client has connected yet.
+        // The status "waiting" is shown as "up": it means only that no client has connected yet.
         const bool is_up = is_serving(each);
         const auto state = is_up ? "up" : text(each, "status");
         const auto reason = text(each, "reason");
         const bool is_primary = field(each, "id") == field(status, "primary");
-        // The role and lag of a server that is down are those of its last response.
+        // Hide the role and lag of a server that is down and not streaming: they date from its last
+        // response.
         const bool is_known = is_up || field(each, "streaming") == true;
         rows.push_back({text(each, "id"), text(each, "name"), address_of(each),
                         is_known ? text(each, "role") : "",

@@ -5,8 +5,8 @@
 #include <string>
 #include <string_view>
 
-/// Reads REST responses, and formats them for a terminal. The process may be of another version, so
-/// any key may be missing. No I/O.
+/// Reads REST responses, and formats them for a terminal. The running pgtorii may be of another
+/// version, so any key may be missing. No I/O.
 namespace pgtorii::admin::control {
 
 namespace json = boost::json;
@@ -15,7 +15,7 @@ namespace json = boost::json;
 const json::value& field(const json::value& object, std::string_view key);
 /// Returns the array under `key`, or an empty array if there is none.
 const json::array& items(const json::value& object, std::string_view key);
-/// Returns a value without quotes or control characters; an empty string for null.
+/// Returns the value of `key` without quotes or control characters; an empty string for null.
 std::string text(const json::value& object, std::string_view key);
 
 /// Returns the server with this ID in the response of /api/servers, or null.
@@ -32,8 +32,8 @@ bool is_serving(const json::value& server);
 /// additional keys "watchdog" and "problems".
 std::string status_text(const json::value& status);
 std::string history_text(const json::value& events, const json::value& servers);
-/// `servers` is the response of /api/servers after the switchover. If the switchover was refused,
-/// the text omits the error.
+/// Formats the output of `pgtorii switchover`. `servers` is the response of /api/servers after the
+/// switchover. If the switchover was refused, the text omits the error.
 std::string switchover_text(const json::value& result, const json::value& servers);
 /// Formats the keys "error", "detail" and "hint".
 std::string error_text(const json::value& response);

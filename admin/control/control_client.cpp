@@ -28,8 +28,9 @@ constexpr std::chrono::milliseconds control_no_timeout{-1};
 constexpr std::uint64_t control_response_bytes_max = 256 * 1024 * 1024;
 constexpr const char* control_user_hint = "Run the command as the user that runs pgtorii.";
 
-/// Any user can bind an abstract socket. Another user's process is trusted only if the PID file or
-/// the configuration belongs to that user, or the configuration to its group.
+/// Whether `peer`, which listens on the control socket, can be taken for pgtorii. Any user can bind
+/// an abstract socket. Another user's process is trusted only if the PID file or the configuration
+/// belongs to that user, or the configuration to its group.
 bool is_trusted_process(const ucred& peer, const std::filesystem::path& config_file,
                         const std::filesystem::path& pid_file)
 {
@@ -42,7 +43,8 @@ bool is_trusted_process(const ucred& peer, const std::filesystem::path& config_f
            (file.st_uid == peer.uid || file.st_gid == peer.gid);
 }
 
-/// Explains why no socket has a listener. `pid_file` is empty if it is unknown.
+/// Returns the error to report when no process listens on the control socket. `pid_file` is empty
+/// if it is unknown.
 control_failure no_process_failure(const std::filesystem::path& config_file,
                                    const std::filesystem::path& pid_file)
 {
@@ -71,7 +73,8 @@ control_client::control_client(const std::filesystem::path& config_file)
 {
     const auto loaded = config::load_file(config_file);
     const auto& pid_file_name = loaded.values.pid_file_name;
-    // In a file that is cut off or unreadable, the default may name another instance's PID file.
+    // Don't rely on the default pid_file_name if pgpool.conf is truncated or unreadable: it may
+    // name another instance's PID file.
     const bool is_default = !loaded.places.contains("pid_file_name");
     std::filesystem::path pid_file;
     std::vector names{core::control_socket_for(config_file)};

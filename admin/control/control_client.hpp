@@ -13,7 +13,7 @@
 
 namespace pgtorii::admin {
 
-/// The running process could not be reached, or did not answer.
+/// The running pgtorii could not be reached, or did not answer.
 class control_failure : public std::runtime_error {
 public:
     explicit control_failure(const std::string& message, std::string hint_text = {},

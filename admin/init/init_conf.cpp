@@ -90,7 +90,8 @@ public:
         set("auth_dbname", where.login.database);
     }
 
-    /// The client certificate of the connection string is the administrator's, and is left out.
+    /// Sets the backend_ssl_* parameters. The client certificate of the connection string is the
+    /// administrator's, and is left out.
     void set_tls_to_servers()
     {
         set("backend_ssl_mode", server_ssl_mode(setup_));

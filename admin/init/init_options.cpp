@@ -98,7 +98,8 @@ void complete_site_options(request& opts)
         opts.interfaces.resize(opts.hosts.size(), opts.interfaces.front());
     if (!opts.interfaces.empty() && opts.interfaces.size() != opts.hosts.size())
         throw failure{"--interface must name one interface, or one for each host"};
-    // A socket can be bound to the virtual IP only while the host has that address.
+    // Require a wildcard: a socket can be bound to the virtual IP only while the host has that
+    // address.
     const auto listen_list = config::split_list(opts.listen_addresses, ',');
     const auto is_wildcard = [](auto each) {
         return each == "*" || each == "0.0.0.0" || each == "::";

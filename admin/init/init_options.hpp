@@ -11,6 +11,7 @@ namespace pgtorii::admin::init {
 
 extern const char* const help;
 
+/// The parsed options of `pgtorii init`.
 struct request {
     std::string conninfo;
     std::filesystem::path directory = ".";  ///< Absolute after parsing.

@@ -83,7 +83,8 @@ void check_feasible(const plan& setup)
         throw failure{"--synchronous requires a superuser and at least one standby"};
     for (std::size_t i = 1; setup.enables_failover() && i < cluster.servers.size(); ++i) {
         const auto& server = cluster.servers[i];
-        // Commits would wait as soon as init had renamed the standby.
+        // Refuse to rename a standby that is in synchronous_standby_names: commits would wait for
+        // the old name.
         if (setup.node_names[i] != server.application_name &&
             is_listed_as_synchronous(cluster, server))
             throw failure{fmt::format(

@@ -36,8 +36,10 @@ health_check_timing health_check_timing_for(std::chrono::seconds detection_time)
 /// The PCP user that `pgtorii rejoin` logs in as.
 inline constexpr const char* rejoin_pcp_user = "rejoin";
 
+/// Everything that `pgtorii init` needs to generate its files and SQL.
 struct plan {
     request opts;
+    /// The servers and the login from the connection string.
     target where;
     survey cluster;
     site_layout site{};  ///< Empty without --hosts.

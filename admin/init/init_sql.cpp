@@ -46,7 +46,7 @@ GRANT EXECUTE ON FUNCTION pg_ls_dir(text), pg_ls_dir(text, boolean, boolean), pg
     pg_read_binary_file(text, bigint, bigint, boolean) TO {0};
 )";
 
-/// The role pg_checkpoint exists since PostgreSQL 15.
+/// Lets the role {0} run CHECKPOINT before PostgreSQL 15, which added the role pg_checkpoint.
 constexpr std::string_view checkpoint_function_sql = R"(CREATE SCHEMA {0};
 CREATE FUNCTION {0}.checkpoint() RETURNS void LANGUAGE sql SECURITY DEFINER AS 'CHECKPOINT';
 REVOKE ALL ON FUNCTION {0}.checkpoint() FROM PUBLIC;

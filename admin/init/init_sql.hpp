@@ -8,7 +8,8 @@
 /// `pgtorii init`: the SQL that prepares the servers. No I/O.
 namespace pgtorii::admin::init {
 
-/// SCRAM verifiers, so that neither the terminal nor the server's log gets a password.
+/// The passwords of the new roles as SCRAM verifiers, so that neither the terminal nor the server's
+/// log gets a password.
 struct role_verifiers {
     std::string monitor;
     std::string failover;

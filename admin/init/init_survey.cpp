@@ -316,8 +316,9 @@ private:
         return false;
     }
 
-    /// Returns the addresses to try for a standby, whose port the sender does not know. The ports
-    /// are the sender's own, 5432 and, on this host, those of the Unix sockets beside the sender's.
+    /// Returns the addresses to try for a standby, whose port its upstream server (`sender`) does
+    /// not know. The ports are the sender's own, 5432 and, on this host, those of the Unix sockets
+    /// beside the sender's.
     std::vector<address> candidate_addresses(std::string_view host, std::size_t sender) const
     {
         const auto& from = survey_.servers[sender].where;

@@ -76,8 +76,9 @@ void add_frontends(metrics_page& page, const result_table& source_table)
                      static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
 }
 
-/// The label pool_pid is the session's index, not a process ID as in the exporter. Indexes are
-/// reused, so a new client does not create a new series.
+/// Adds the pgpool2_backend_* metrics from SHOW POOL_POOLS. The label pool_pid is the session's
+/// index, not a process ID as in the exporter. Indexes are reused, so a new client does not create
+/// a new series.
 void add_backends(metrics_page& page, const result_table& source_table)
 {
     struct process {

@@ -12,6 +12,7 @@ namespace {
 
 using pool_name = std::pair<std::string_view, std::string_view>;  // database and user
 
+/// The open server connections ("links") and waiting clients of one database and user.
 struct load_sum {
     std::uint64_t link_count = 0;
     std::uint64_t waiting_count = 0;

@@ -25,7 +25,7 @@ void add_texts(std::string& body, std::span<const std::string> texts)
     for (const auto& each : texts) body.append(each).push_back('\0');
 }
 
-/// A row is a tag followed by null-terminated strings.
+/// Appends a packet with one row: a tag followed by null-terminated strings.
 void add_row(std::string& to, char letter, std::string_view tag, std::span<const std::string> row)
 {
     std::string body{tag};
@@ -70,7 +70,8 @@ std::vector<std::string> node_row(const ha::node_view& node, const admin_source&
                                  fmt::format("{:.6f}", node.weight_normalized * weight_max),
                                  std::string{role_code_of(role_of(node, source))},
                                  std::string{pg_role_of(node, source)}};
-    // Clients read fields by position, so no single layout suits all versions.
+    // Pgpool-II 4.4 added this flag. Clients read fields by position, so those of 4.3 must not get
+    // it.
     if (source.settings.pcp_client_version != config::pcp_version::v4_3)
         row.emplace_back(by_time ? "1" : "0");
     row.push_back(std::to_string(is_primary ? 0 : delay));

@@ -15,7 +15,8 @@ namespace pgtorii::admin {
 void add_pcp_success(std::string& to, char letter);
 
 void add_node_count(std::string& to, const admin_source& source);
-/// `node` is -1 for all nodes. `text` is the node ID as the client sent it, for error messages.
+/// Appends the response for pcp_node_info. `node` is -1 for all nodes. `text` is the node ID as the
+/// client sent it, for error messages.
 ha::outcome add_node_info(std::string& to, const admin_source& source, int node,
                           std::string_view text);
 /// Appends the process IDs of SHOW POOL_PROCESSES. A session corresponds to a Pgpool-II process.

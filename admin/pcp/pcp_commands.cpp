@@ -31,8 +31,8 @@ admin_source source_of(const core::operations& proxy, const core::census* snapsh
             .cache = core::report_of(cluster ? cluster->cache() : nullptr)};
 }
 
-/// Only validates the request. The sole parameter, client_min_messages, has no effect, because this
-/// server sends no notices.
+/// Validates a PCP request to set a parameter, and does nothing else. The sole parameter,
+/// client_min_messages, has no effect, because this server sends no notices.
 outcome set_parameter(const pcp_request& command)
 {
     constexpr std::string_view levels[] = {"debug5", "debug4",  "debug3",    "debug2",
@@ -167,7 +167,8 @@ awaitable<outcome> reload_config(core::operations& proxy, bool is_cluster_wide, 
 awaitable<outcome> list_processes(core::operations& proxy, const pcp_request& command,
                                   std::string& out)
 {
-    std::optional<core::census> snapshot{std::in_place};  // a witness has no sessions
+    // Stays empty on a witness, a watchdog node that only votes.
+    std::optional<core::census> snapshot{std::in_place};
     if (proxy.cluster()) snapshot = co_await proxy.cluster()->list_sessions();
     if (!snapshot) {
         co_return refusal{.message = command.letter == 'P' ? "informing process info failed"

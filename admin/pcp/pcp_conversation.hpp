@@ -18,10 +18,11 @@ namespace pgtorii::admin {
 /// A command of a client that has logged in.
 struct pcp_request {
     char letter = 0;         ///< The packet type.
-    int number = 0;          ///< A node ID; for packet type P, a process ID.
-    std::string text = {};   ///< The argument as sent; for type A, the parameter name.
-    std::string value = {};  ///< For type A, the parameter value.
-    char option = 0;         ///< The mode or scope for the types T, t, V, Z, J and j.
+    int number = 0;          ///< A node ID; for pcp_proc_info (P), a process ID.
+    std::string text = {};   ///< The argument as sent, or the name of a parameter to set.
+    std::string value = {};  ///< The value of a parameter to set (packet type A).
+    /// The mode or scope of a shutdown, log rotation, reload or promotion.
+    char option = 0;
 };
 
 /// Appends an error packet (type E).

@@ -21,7 +21,7 @@ runtime::awaitable<ha::outcome> serve_rejoin_user(core::operations& proxy,
                                                   const pcp_request& command, std::string& out)
 {
     switch (command.letter) {
-    case 'I':  // the nodes
+    case 'I':  // list the nodes (pcp_node_info)
     case 'Y':  // the failover history
     case 'S':  // record a standby's replication slot
         co_return co_await execute_pcp_command(proxy, command, out);

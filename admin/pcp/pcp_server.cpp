@@ -20,7 +20,7 @@ using config::message_level;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// Applies if authentication_timeout is 0.
+/// The time limit for a PCP login if authentication_timeout is 0.
 constexpr std::chrono::seconds default_pcp_login_timeout{60};
 
 std::string too_many_pcp_clients()

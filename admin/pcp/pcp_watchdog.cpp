@@ -11,11 +11,12 @@ namespace {
 
 namespace json = boost::json;
 
-/// Pgpool-II uses both spellings.
+/// Pgpool-II's placeholders for a missing virtual IP and a missing leader; it spells them
+/// differently.
 constexpr std::string_view not_set = "Not_Set";
 constexpr std::string_view no_leader = "Not Set";
 
-/// The keys and their order are those of Pgpool-II.
+/// Describes one watchdog node. The keys and their order are those of Pgpool-II.
 json::object info_of(const ha::watchdog_node_status& member, const ha::watchdog_report& report)
 {
     const auto address =

@@ -131,7 +131,7 @@ conversation::state conversation::on_response(std::string_view body)
     const auto tag = body.substr(0, body.find('\0'));
     const auto rest = body.substr(std::min(tag.size() + 1, body.size()));
     const bool is_last = tag == "CommandComplete";
-    // The row count is redundant, because CommandComplete ends the rows.
+    // Skip the row count, because CommandComplete ends the rows.
     if (tag == "ArraySize") return state::wants_answer;
     if (!is_last && std::ranges::find(row_tags, tag) == row_tags.end())
         return fail(invalid_response().what());

@@ -124,8 +124,9 @@ std::string or_none(const std::string& text)
     return text.empty() ? "none" : text;
 }
 
-/// The layout of a node's row depends on the server version, which only the field count reveals:
-/// 4.3.0 lacks the quarantine flag, and 4.4 added the flag for time-based lag.
+/// Returns the values that pcp_node_info prints for a node. The layout of a node's row depends on
+/// the server version, which only the field count reveals: 4.3.0 lacks the quarantine flag, and 4.4
+/// added the flag for time-based lag.
 std::array<std::string, node_titles.size()> node_values(row_reader fields, bool is_verbose)
 {
     const bool has_quarantine = fields.size() >= node_titles.size();

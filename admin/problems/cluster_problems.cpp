@@ -90,8 +90,8 @@ std::optional<problem> find_lag(const ha::delay_config& limits, const ha::node_v
                       : fmt::format("The lag is {} bytes, and delay_threshold is {}.",
                                     node.replication_delay, limits.threshold_bytes),
         .hint = "Check the standby's load and network, and look for queries that hold up replay.",
-        // The primary and the standby are checked at different moments, so a brief lag may be
-        // spurious.
+        // Delay the report: the primary and the standby are checked at different moments, so a
+        // brief lag may be spurious.
         .grace = limits.period / 2};
 }
 
@@ -128,7 +128,8 @@ public:
                 each.hint += " On a host that pgtorii init has set up, each start of PostgreSQL "
                              "runs rejoin, and pgtorii-rejoin.service restarts a former primary.";
         }
-        // A switchover passes through states that would be problems if they lasted.
+        // Delay the reports: a switchover passes through states that would be problems if they
+        // lasted.
         if (record_.plan.is_active() && record_.plan.is_switchover) {
             for (auto& each : problems_) {
                 if (each.code != "failover_blocked")
@@ -172,7 +173,8 @@ private:
         if (server.answers && node.id != record_.primary)
             found =
                 find_unverified_standby(server, evidence_.find(record_.primary)).value_or(found);
-        // A server that is removed on purpose may stop before backend_discovery stops listing it.
+        // Delay the report: a server that is removed on purpose may stop before backend_discovery
+        // stops listing it.
         found.grace = std::chrono::seconds{1} + 4 * conf_.cluster.discovery_period;
         return found;
     }
@@ -207,7 +209,7 @@ private:
     void inspect_replication()
     {
         const auto* const primary = evidence_.find(record_.primary);
-        // No standby streams from a primary that is down.
+        // Skip these checks while the primary is down, because no standby can stream from it.
         if (conf_.cluster.mode != config::clustering_mode::streaming_replication || !primary ||
             !primary->has_facts || primary->is_absent || primary->is_closed)
             return;

@@ -48,7 +48,7 @@ login_parameters parameters_of(const configuration& conf, purpose what)
     return sr_check_parameters;
 }
 
-/// Whether pgpool.conf itself has the password.
+/// Whether pgpool.conf itself, rather than pool_passwd, has the password of this login.
 bool has_password_in_conf(const configuration& conf, purpose what)
 {
     switch (what) {
@@ -252,7 +252,8 @@ std::optional<problem> find_lookup_problem(const configuration& conf, const look
         return rejected_login(conf, test.node,
                               {purpose::directory, core::login_of_directory(conf.values)},
                               *test.rejection);
-    // A PL/pgSQL function may raise an error on purpose for the name that the test looks up.
+    // Ignore SQLSTATE class P0: a PL/pgSQL function may raise an error on purpose for the name that
+    // the test looks up.
     if (test.query_sqlstate.empty() || test.query_sqlstate.starts_with("P0")) return std::nullopt;
     return failed_auth_query(conf, test.node, test.query_error);
 }

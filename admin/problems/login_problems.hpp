@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-/// Rules about the logins of pgtorii itself.
+/// Finds problems with the logins that pgtorii makes for itself.
 namespace pgtorii::admin::problems {
 
 /// The purpose of a login that pgtorii makes for itself rather than for a client.

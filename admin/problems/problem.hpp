@@ -20,12 +20,12 @@ struct problem {
     severity level = severity::warning;
     int node = -1;          ///< -1 if the problem does not concern a single server.
     std::string subject{};  ///< Distinguishes problems with the same code and node.
-    std::string message{};  ///< Does not name the node.
+    std::string message{};  ///< What is wrong. Does not name the node.
     std::string detail{};   ///< The cause.
     std::string hint{};     ///< The remedy.
     /// A condition that is normal for a moment is listed only after it has lasted this long.
     clock::duration grace{};
-    std::chrono::system_clock::time_point since{};  ///< Set by problem_list.
+    std::chrono::system_clock::time_point since{};  ///< When first found; set by problem_list.
 
     std::string_view severity_name() const
     {

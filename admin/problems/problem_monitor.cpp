@@ -26,7 +26,8 @@ namespace {
 
 constexpr std::chrono::seconds refresh_period{1};
 
-/// Returns the shorter of the two check periods, or nullopt if both checks are off.
+/// Returns how often to test auth_query: the shorter of the health check and replication check
+/// periods, or nullopt if both checks are off.
 std::optional<clock::duration> lookup_period_of(const ha::node_config& node)
 {
     if (node.look_period.count() == 0) return std::nullopt;

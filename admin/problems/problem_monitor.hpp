@@ -24,7 +24,7 @@ public:
     const std::vector<problem>& refresh();
 
     /// Returns true if no client can log in, because pool_hba.conf rejects all or users cannot be
-    /// looked up. Must not be called on a witness.
+    /// looked up. Must not be called on a witness (a watchdog node that only votes).
     bool are_logins_blocked() const;
 
 private:

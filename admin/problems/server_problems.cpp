@@ -17,6 +17,7 @@ namespace {
 
 using server_list = std::vector<const ha::server_evidence*>;
 
+/// Whether a switchover has made this former primary read-only.
 bool is_fenced(const ha::server_evidence& server)
 {
     return server.facts.fenced_timeline != 0;
@@ -235,7 +236,8 @@ std::vector<problem> find_slot_problems(const configuration& conf,
                                        owner, drop)
                          : drop + ", unless its consumer will return."});
         if (conf.cluster.failover.has_manager && slot.is_physical) {
-            // The standbys' replication slots are inactive for a while after each promotion.
+            // Delay the report: the standbys' replication slots are inactive for a while after each
+            // promotion.
             found.back().grace = std::chrono::minutes{1};
             found.back().hint = "Make its standby stream again. Drop the slot only if the cluster "
                                 "manager does not maintain it.";

@@ -8,8 +8,8 @@
 #include <optional>
 #include <vector>
 
-/// Rules about servers and replication. `pgtorii check` applies them to its own probes, and the
-/// running process to its periodic checks.
+/// Rules that find problems with servers and replication. `pgtorii check` applies them to its own
+/// probes, and the running process to its periodic checks.
 namespace pgtorii::admin::problems {
 
 /// Whether the server is a standby that may be promoted automatically.

@@ -13,7 +13,7 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// Limits both the time that one command may produce no output and the total time of failed
+/// Limits both the time that one archive_command may produce no output and the total time of failed
 /// commands.
 constexpr std::chrono::seconds archive_timeout{60};
 
@@ -47,7 +47,8 @@ archive_backlog::archive_backlog(const action_context& context)
       why_not_archivable_(archive_obstacle(context.server))
 {
     const auto mode = context.server.setting("archive_mode");
-    // After an interrupted run, the files in archive_status may be copies of the primary's.
+    // Archive nothing new after an interrupted rejoin: the files in archive_status may be copies of
+    // the primary's.
     if (context.local.interrupted_run || (mode != "on" && !context.chosen.copies_data())) return;
     for (const auto& name : wal_.unarchived_files(mode != "off")) {
         if (is_common_wal(name, context.chosen.common, context.local.control.segment_bytes))

@@ -18,7 +18,8 @@ public:
 
     void print(std::ostream& out) const;
     /// Archives each file, or else saves it for the next run and warns. Throws `failure` if neither
-    /// is possible. It must precede the action: archive_command may need the server's own files.
+    /// is possible. It must precede the rewind or base backup: archive_command may need the
+    /// server's own files.
     void clear();
 
 private:

@@ -17,7 +17,8 @@ struct command {
     std::map<std::string, std::string> environment{};  ///< Added to the inherited environment.
     std::ostream* progress = nullptr;      ///< Gets the program's standard error as it arrives.
     std::chrono::seconds idle_timeout{0};  ///< The longest time without output; zero for no limit.
-    /// The owner of the data directory may have no access to the caller's working directory.
+    /// The program's working directory. The owner of the data directory may have no access to the
+    /// caller's.
     std::string directory = "/";
     std::string name{};  ///< If set, replaces the program name in messages.
 };

@@ -15,13 +15,14 @@ namespace pgtorii::admin::rejoin {
 ///     unknown/, found-*/   unknown_files() and those of save_new_files(), which stay, too
 class directory_change {
 public:
-    /// Saves the server's own files and writes the journal, or continues an unfinished change.
+    /// Saves the server's own files and writes the journal (the progress record in PG_VERSION), or
+    /// continues an unfinished change.
     explicit directory_change(const action_context& context);
 
     fs::path saved() const { return journal_.saved; }
     data_condition condition() const { return journal_.condition; }
-    /// Records the state of the data in the journal. Before the data is first modified, saves the
-    /// files that are not PostgreSQL's (unknown_files()).
+    /// Records the state of the data in PG_VERSION, for a run that resumes this one. Before the
+    /// data is first modified, saves the files that are not PostgreSQL's (unknown_files()).
     void set_condition(data_condition next);
     /// Saves the control file, and the WAL from `from` on.
     void save_wal(std::uint64_t from) const;

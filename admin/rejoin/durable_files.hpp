@@ -15,7 +15,7 @@ namespace fs = std::filesystem;
 /// The names of temporary files and directories begin with this.
 inline constexpr std::string_view temporary_prefix = "pgtorii_rejoin";
 
-/// Returns at most `size` bytes; none if the file does not exist.
+/// Reads at most `size` bytes of a file; none if the file does not exist.
 std::string read_bytes(const fs::path& file, std::uint64_t offset = 0, std::size_t size = 16 << 20);
 /// Creates or replaces a file atomically. It follows a symbolic link, and keeps the permissions.
 /// Unlike config::replace_file, it gives a new file the data directory's mode, fails if the

@@ -16,7 +16,8 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// PostgreSQL quotes this line in its error message, provided that it begins with a digit.
+/// The first line of PG_VERSION during a rejoin, which keeps the server from starting. PostgreSQL
+/// quotes this line in its error message, provided that it begins with a digit.
 constexpr std::string_view journal_marker = "0-unfinished-run-pgtorii-rejoin-again\n";
 constexpr std::array<std::string_view, 3> condition_names{"intact", "rewinding", "unusable"};
 constexpr std::uint64_t record_header_bytes = 24;

@@ -51,13 +51,13 @@ std::string with_settings(std::string_view text,
 std::string expand_archive_command(std::string_view text, std::string_view path);
 
 enum class data_condition : std::uint8_t {
-    intact,     ///< The data files are usable. The server's own files may be missing.
+    intact,     ///< The data files are usable. Configuration files may be missing.
     rewinding,  ///< pg_rewind may have changed some data files.
     unusable,   ///< Only a base backup can repair the data.
 };
 
-/// The record of an unfinished run. It replaces the contents of PG_VERSION: PostgreSQL then refuses
-/// to start, and that is the only file that pg_rewind neither overwrites nor removes.
+/// The record of an unfinished `pgtorii rejoin`. It replaces the contents of PG_VERSION: PostgreSQL
+/// then refuses to start, and that is the only file that pg_rewind neither overwrites nor removes.
 struct journal {
     data_condition condition = data_condition::intact;
     int major = 0;          ///< PostgreSQL's major version, which PG_VERSION contained.

@@ -89,7 +89,7 @@ void require_removable(const fs::path& path)
     for (const auto& each : entries_of(path)) require_removable(each);
 }
 
-/// Returns the files that the action preserves. Throws `failure` if one of them cannot be moved out
+/// Returns the files that the rejoin preserves. Throws `failure` if one of them cannot be moved out
 /// of the data directory temporarily.
 paths kept_files(const action_context& context)
 {

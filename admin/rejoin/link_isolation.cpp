@@ -49,7 +49,7 @@ void restore_links(const action_context& context, const fs::path& saved)
         const auto link = context.server.directory() / alias;
         const auto location = link.parent_path() / fs::read_symlink(record);
         const auto isolated = location / subdirectory_for(context, link);
-        flush_path(location);  // fails if the location is missing, so that the record stays
+        flush_path(location);  // throws if the location is missing, which keeps the saved link
         // pg_rewind removes the link of a tablespace that the primary does not have.
         if (fs::is_symlink(link)) replace_link(link, fs::read_symlink(record));
         if (fs::exists(isolated)) move_cluster_files(context, alias, isolated, location);

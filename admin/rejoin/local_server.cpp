@@ -96,7 +96,8 @@ fs::path find_data_directory(const options& opts)
     throw failure{fmt::format("\"{}\" is not a data directory", opts.directory.c_str())};
 }
 
-/// The IDs in postmaster.pid are verified, because they may have been reused after a reboot.
+/// The process and shared memory IDs in postmaster.pid are verified, because they may have been
+/// reused after a reboot.
 bool has_processes(const fs::path& directory)
 {
     std::istringstream file{read_bytes(directory / "postmaster.pid")};

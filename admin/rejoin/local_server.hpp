@@ -40,7 +40,7 @@ public:
     /// Returns an empty value if settings() has none.
     std::string setting(const std::string& name) const;
     bool is_standby() const { return fs::exists(directory_ / "standby.signal"); }
-    /// Returns the journal of an interrupted run, or nullopt.
+    /// Returns the progress record that an interrupted rejoin has left in PG_VERSION, or nullopt.
     std::optional<journal> interrupted_run() const;
 
     /// Reads pg_control. `root` is the data directory, or the directory of the saved files.

@@ -16,7 +16,8 @@ namespace {
 
 constexpr std::chrono::seconds query_timeout{30};
 
-/// Each row is a name and a value. The WAL files are listed after the position has been read.
+/// Reads the primary_facts. Each row is a name and a value. The WAL files are listed after the
+/// flush LSN has been read.
 constexpr const char* facts_sql = R"(
 SELECT v.* FROM pg_current_wal_flush_lsn() lsn, left(pg_walfile_name(lsn), 8) tli, LATERAL (VALUES
   ('position', (lsn - '0/0')::text),
@@ -91,7 +92,8 @@ command with_connection(std::vector<std::string> words, ha::conninfo_options con
     if (auto password = conninfo.extract("password"))
         cmd.environment["PGPASSWORD"] = std::move(password.mapped());
     conninfo.erase("sslpassword");  // libpq has no environment variable for this option
-    // Under any other name, pgtorii could take a replication connection for a synchronous standby.
+    // Under any other name than pg_basebackup, pgtorii could take a replication connection for a
+    // synchronous standby.
     const bool replicates =
         conninfo.contains("replication") || cmd.words.front().ends_with("/pg_basebackup");
     conninfo["application_name"] = replicates ? "pg_basebackup" : "pgtorii rejoin";

@@ -27,8 +27,8 @@ struct proxy_report {
     bool register_slot(const backend& standby) const;
 };
 
-/// Returns the first report that names a primary, or else the last one. Throws no_primary if no
-/// pgtorii answers.
+/// Asks each pgtorii in --host. Returns the first report that names a primary, or else the last
+/// one. Throws no_primary if no pgtorii answers.
 proxy_report query_proxies(const options& opts);
 
 }  // namespace pgtorii::admin::rejoin

@@ -2,7 +2,8 @@
 
 #include "admin/rejoin/directory_change.hpp"
 
-/// The actions of a plan. Each leaves a configured standby, or throws std::runtime_error.
+/// The three ways to make the local server a standby. Each leaves a configured standby, or throws
+/// std::runtime_error.
 namespace pgtorii::admin::rejoin {
 
 void follow_primary(const action_context& context);

@@ -19,7 +19,8 @@ struct options {
     std::filesystem::path directory;
     std::filesystem::path bin_directory;
     std::filesystem::path save_directory;
-    std::vector<init::address> proxies;  ///< An empty host is the default socket.
+    /// The PCP addresses of pgtorii (--host). An empty host is the default socket.
+    std::vector<init::address> proxies;
     std::string pcp_user;
     ha::conninfo_options source;  ///< --conninfo, which has no host, port or password.
     std::string replication_user;

@@ -49,7 +49,7 @@ struct local_facts {
     /// A WAL page differs from the primary's, although the timeline histories agree there.
     bool differs_before_fork = false;
     bool has_required_wal = true;  ///< pg_wal has all WAL that the data files depend on.
-    std::optional<journal> interrupted_run{};  ///< The journal of an interrupted run.
+    std::optional<journal> interrupted_run{};  ///< The progress of an interrupted rejoin.
     std::string boot_id{};
     bool rewind_has_failed = false;  ///< pg_rewind has failed in this run.
 };
@@ -64,7 +64,7 @@ enum class action : std::uint8_t {
     follow,
     rewind,
     base_backup,
-    finish,  ///< Put the server's own files back, and decide again.
+    finish,  ///< Restore the files that an interrupted rejoin moved away, and decide again.
     refuse,
 };
 

@@ -135,7 +135,8 @@ private:
         primary_facts facts;
     };
 
-    /// Returns nullopt if this server is the primary. Throws no_primary.
+    /// Asks pgtorii for the primary, retrying for up to --timeout. Returns nullopt if this server
+    /// is the primary. Throws no_primary.
     std::optional<found_primary> find_primary(const local_server& server)
     {
         const auto deadline = clock::now() + opts_.wait;
@@ -157,7 +158,8 @@ private:
                 forbids_start_ =
                     forbids_start_ || (local_node && local_node != primary && !server.is_standby());
                 if (primary == local_node && !server.interrupted_run()) {
-                    // pgtorii may be about to notice that the server has stopped.
+                    // pgtorii names this stopped server as the primary, but may be about to replace
+                    // it. Ask again before believing it.
                     if (must_start_promptly || !(report.is_failover_running || is_first) ||
                         clock::now() >= deadline)
                         return std::nullopt;
@@ -216,7 +218,8 @@ private:
              << std::flush;
         const action_context context{opts_,   server, local,   source,
                                      primary, chosen, standby, terminal_};
-        // The configuration can't be corrected while a run is unfinished.
+        // After an interrupted run, this check comes last: the user can't correct the configuration
+        // until the run is finished.
         if (!local.interrupted_run) check_standby_limits(server.settings(), primary.limits);
         if (chosen.what == action::nothing) {
             preserve_files(context);
@@ -230,8 +233,8 @@ private:
         const bool creates_slot = !standby.slot.empty() && !source.has_slot(standby.slot);
         if (!perform(context)) return false;
         if (opts_.is_dry_run) return true;
-        // An existing replication slot may be a copy made by pgtorii, which retains only a limited
-        // amount of WAL until it is registered.
+        // Register an existing replication slot with pgtorii too. It may be a copy made by pgtorii,
+        // which retains only a limited amount of WAL until it is registered.
         const bool registers_slot = creates_slot || (!standby.slot.empty() && opts_.slot.empty());
         const bool is_recorded = registers_slot && local_node && report.register_slot(*local_node);
         if (creates_slot && !is_recorded)

@@ -25,7 +25,8 @@ std::optional<std::string> port_of_running_primary(const fs::path& directory)
     return lines[status_line].starts_with("ready") ? std::optional{lines[port_line]} : std::nullopt;
 }
 
-/// After a promotion, pg_control has the previous timeline until the next checkpoint.
+/// Also looks at the WAL file names, because after a promotion pg_control has the previous timeline
+/// until the next checkpoint.
 std::uint32_t latest_timeline(const fs::path& directory, const control_data& control)
 {
     auto latest = control.timeline_id;

@@ -52,8 +52,9 @@ private:
         change_.set_condition(data_condition::rewinding);
     }
 
-    /// pg_rewind's own crash recovery recycles the WAL that it then needs, and refuses a standby.
-    /// Before PostgreSQL 16, it also needs a checkpoint on the target's last timeline.
+    /// Runs crash recovery in single-user mode. pg_rewind's own crash recovery recycles the WAL
+    /// that it then needs, and refuses a standby. Before PostgreSQL 16, it also needs a checkpoint
+    /// on the target's last timeline.
     void recover_from_crash()
     {
         context_.terminal << "Running crash recovery.\n" << std::flush;
@@ -99,7 +100,8 @@ private:
             copy_file_durably(each, directory_ / "pg_wal" / each.filename());
         copy_file_durably(change_.saved() / "global/pg_control", directory_ / "global/pg_control");
         fs::remove(directory_ / "backup_label");
-        // pg_rewind creates a file before it fills it, and never overwrites a PG_VERSION.
+        // Remove empty PG_VERSION files: pg_rewind creates a file before it fills it, and never
+        // overwrites a PG_VERSION.
         std::vector parents{directory_ / "base"};
         for (const auto& link : entries_of(directory_ / "pg_tblspc"))
             parents.push_back(link / context_.primary.version_directory);
@@ -157,8 +159,9 @@ private:
                                 segment_name(*missing, segment_bytes_)));
     }
 
-    /// pg_rewind has replaced the status files with the primary's. After a promotion, this server
-    /// would archive files a second time, and a command that refuses to overwrite would be stuck.
+    /// Marks WAL files as archived, because pg_rewind has replaced archive_status with the
+    /// primary's. Otherwise, after a promotion, this server would archive files a second time, and
+    /// a command that refuses to overwrite would be stuck.
     void reset_archive_status() const
     {
         if (server_.setting("archive_mode") != "on") return;

@@ -11,7 +11,8 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// Adds libpq's variables to the options, because the server will not have this environment.
+/// Adds libpq's environment variables to the options, because the server will not have this
+/// environment.
 ha::conninfo_options with_environment(ha::conninfo_options login)
 {
     constexpr std::pair<const char*, const char*> variables[] = {{"user", "PGUSER"},
@@ -53,7 +54,7 @@ standby_choice::standby_choice(const options& opts, const local_server& server,
                                       local_backend_ ? local_backend_->application_name : ""))
 {
     if (!local_backend_) return;
-    // primary_slot_name may be a copy of another standby's.
+    // Use the node's default replication slot if primary_slot_name was copied from another standby.
     if (opts.slot.empty() &&
         (is_slot_taken() || is_slot_reserved_for_standby(server, source, settings_.slot,
                                                          local_backend_->default_slot())))
@@ -89,7 +90,8 @@ bool standby_choice::is_slot_taken() const
 {
     if (settings_.slot.empty()) return false;
     if (!server_.is_standby()) return source_.is_slot_in_use(settings_.slot, {});
-    // The primary may not have noticed yet that this standby is gone.
+    // Ignore a user of the slot with this standby's name: the primary may not have noticed yet that
+    // this standby is gone.
     const auto name = settings_.conninfo.find("application_name");
     return name != settings_.conninfo.end() && source_.is_slot_in_use(settings_.slot, name->second);
 }

@@ -106,7 +106,7 @@ std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& curr
         }
         if (wanted.contains("passfile")) login.try_emplace("passfile", wanted.at("passfile"));
         if (std::ranges::count(logins, login) == 0) logins.push_back(login);
-        // The password file may have another path on this host.
+        // Also try without the other server's passfile, which may have another path on this host.
         login.erase("passfile");
         if (wanted.contains("passfile")) login["passfile"] = wanted.at("passfile");
         if (std::ranges::count(logins, login) == 0) logins.push_back(login);

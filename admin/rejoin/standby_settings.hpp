@@ -9,12 +9,13 @@
 /// The replication settings that the server gets. No I/O.
 namespace pgtorii::admin::rejoin {
 
-/// A primary ignores these settings. As a standby, the server would stop replay or promote itself.
+/// The settings that a rejoin clears. A primary ignores them, but as a standby the server would
+/// stop replay or promote itself.
 inline constexpr const char* recovery_targets[] = {"recovery_target", "recovery_target_lsn",
                                                    "recovery_target_name", "recovery_target_time",
                                                    "recovery_target_xid"};
 
-/// A hot standby needs at least the primary's values.
+/// The settings for which a hot standby needs at least the primary's values.
 inline constexpr const char* standby_limits[] = {"max_connections", "max_locks_per_transaction",
                                                  "max_prepared_transactions", "max_wal_senders",
                                                  "max_worker_processes"};
@@ -39,8 +40,9 @@ struct standby_settings {
     std::map<std::string, std::string> changes(const ha::conninfo_options& current) const;
 };
 
-/// Keeps the `current` settings, except for the address and what `opts` overrides. A server without
-/// a primary_conninfo gets `login` and `own_name`. Throws `failure`.
+/// Returns the settings for streaming from `primary`. Keeps the `current` settings, except for the
+/// address and what `opts` overrides. A server without a primary_conninfo gets `login` and
+/// `own_name`. Throws `failure`.
 standby_settings make_standby_settings(const ha::conninfo_options& current, const options& opts,
                                        const ha::conninfo_options& login,
                                        const init::address& primary, const std::string& own_name);

@@ -22,7 +22,7 @@ public:
     fs::path file_of(wal_segment segment) const;
     /// Returns the segments that contain WAL, excluding recycled ones.
     wal_segments segments() const;
-    /// Returns the history of the newest WAL that continues the control file's timeline.
+    /// Returns the timeline history of the newest WAL that continues the control file's timeline.
     timeline_history history() const;
     /// Whether the page with this LSN has been written on this timeline.
     bool has_page(std::uint32_t timeline_id, std::uint64_t lsn) const;

@@ -58,8 +58,9 @@ web_identity authenticate_client(const std::string& authorization, const config:
 
 bool is_cross_site(const web_request& request)
 {
-    // Scripts cannot set these headers. A link to the status page is safe: it changes nothing, the
-    // other site cannot read the response, and the page cannot be framed.
+    // A page's scripts cannot forge the headers Sec-Fetch-* and Origin. A link to the status page
+    // is safe: it changes nothing, the other site cannot read the response, and the page cannot be
+    // framed.
     if (request.method == "GET" && request.path == "/" && request.fetch_mode == "navigate")
         return false;
     if (!request.fetch_site.empty())

@@ -32,7 +32,8 @@ inline double json_seconds(clock::duration time)
 {
     return std::chrono::duration<double>{time}.count();
 }
-/// Returns the parameter `limit` of a list, or nullopt if it is invalid.
+/// Returns the URL parameter `limit`, the maximum number of rows in a response, or nullopt if it is
+/// invalid.
 std::optional<std::size_t> limit_of(const web_request& request);
 web_response invalid_limit();
 web_response json_response(const boost::json::value& what);

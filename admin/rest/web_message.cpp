@@ -89,7 +89,8 @@ web_reader::step web_reader::refuse(unsigned status, std::string_view why)
     return step::refuse;
 }
 
-// Boost.URL's parsers would refuse targets that clients send unescaped, such as /metrics?a[]=1.
+// Parses the path and query by hand. Boost.URL's parsers would refuse targets that clients send
+// unescaped, such as /metrics?a[]=1.
 bool web_reader::read_target(std::string_view target)
 {
     // Proxies send the absolute form, whose host overrides the Host header (RFC 9112, 3.2.2).

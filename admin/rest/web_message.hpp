@@ -18,7 +18,7 @@ namespace pgtorii::admin {
 struct web_request {
     std::string method;
     std::string path;  ///< Decoded, without the query.
-    /// Decoded. For a repeated name, the last value wins.
+    /// The decoded URL parameters. For a repeated name, the last value wins.
     std::map<std::string, std::string> query;
     std::string body;
     std::string authorization;

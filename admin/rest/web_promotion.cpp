@@ -35,7 +35,8 @@ json::array pinned_sessions_json(const core::bound_list& bound)
     return sessions;
 }
 
-/// Returns the error for an invalid body. A misspelled "dry_run" must not change the primary.
+/// Fills `request` from the body, or returns an error. Unknown keys are errors, because a
+/// misspelled "dry_run" must not change the primary.
 std::optional<web_response> read_switchover(const json::object& body,
                                             core::promotion_request& request)
 {

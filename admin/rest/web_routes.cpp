@@ -57,7 +57,8 @@ constexpr web_route routes[] = {
     {"POST", "/api/drain", act, &drain, "drain"},
 };
 
-/// The routes that a witness serves, because they need no backend.
+/// The routes that a witness (a watchdog node that only votes) serves, because they need no
+/// backend.
 constexpr std::string_view witness_paths[] = {"/api/problems", "/livez", "/api/watchdog",
                                               "/api/reload"};
 
@@ -122,7 +123,8 @@ runtime::awaitable<web_response> serve_call(web_service& service, const web_rout
         co_return response_of(core::witness_refusal());
     web_call call{.service = service, .request = request, .id = id, .access = access, .body = {}};
     if (route.method == "POST") {
-        // A cross-site HTML form cannot send this content type.
+        // Require JSON against request forgery: a cross-site HTML form cannot send this content
+        // type.
         const auto type = lower_case(request.content_type);
         if (!request.body.empty() && !type.starts_with("application/json"))
             co_return web_error(415, "request body must have content type application/json");

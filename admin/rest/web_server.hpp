@@ -16,8 +16,9 @@ public:
     /// pcp.conf is read at every login. `proxy` must outlive this object.
     web_server(core::operations& proxy, const core::command_line& command_line);
 
-    /// Opens the sockets, and serves clients until pgtorii stops. A witness opens only the control
-    /// sockets. Call it while the PID file is locked.
+    /// Opens the sockets, and serves clients until pgtorii stops. A witness (a watchdog node that
+    /// only votes) opens only the Unix sockets for pgtorii's subcommands. Call it while the PID
+    /// file is locked.
     void start();
 
 private:
@@ -34,7 +35,8 @@ private:
     web_service service_;
     std::string users_file_;
     admin_listener listener_;
-    admin_listener control_listener_;  // separate, so that a flood on the REST port cannot block it
+    // For pgtorii's subcommands. It is separate, so that a flood on the REST port cannot block it.
+    admin_listener control_listener_;
 };
 
 }  // namespace pgtorii::admin

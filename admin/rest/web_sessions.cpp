@@ -1,4 +1,4 @@
-// REST: sessions, pools and pinned sessions.
+// REST: sessions, pools and the sessions that are pinned to a server connection.
 
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
@@ -21,7 +21,8 @@ using runtime::awaitable;
 struct pool_sum {
     std::map<core::session_activity, std::size_t> clients;
     std::size_t waiting_count = 0;
-    std::map<int, std::pair<std::size_t, std::size_t>> links;  // by node: in use, and idle
+    // The numbers of server connections in use and idle, by node.
+    std::map<int, std::pair<std::size_t, std::size_t>> links;
 };
 
 // Returns the name of the resource that a session waits for, or null.

@@ -54,7 +54,8 @@ runtime::awaitable<web_response> get_watchdog(web_call& call)
 runtime::awaitable<web_response> hand_over_leadership(web_call& call)
 {
     auto& proxy = call.service.proxy;
-    // No response can be sent from the virtual IP once it has moved.
+    // Don't wait for the handover if the client connected to the virtual IP: no response can be
+    // sent from that address once it has moved.
     const auto address = config::ip_address::parse(proxy.settings()->delegate_ip);
     const bool waits = !address || call.request.local_address != address;
     co_return response_of(co_await proxy.hand_over(waits));

@@ -58,7 +58,8 @@ void console::start()
     proxy_.admin_tasks().spawn([this] { return sample(); });
 }
 
-/// Samples twice per period, so that the averages always cover at least half a period.
+/// Samples the counters for SHOW STATS twice per averaging period, so that the averages always
+/// cover at least half a period.
 awaitable<> console::sample()
 {
     runtime::timer pause{proxy_.admin_tasks().home()};

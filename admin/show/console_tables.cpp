@@ -62,7 +62,7 @@ bool is_paused(const core::operations& proxy, const std::string& database)
 
 struct wait_text {
     std::string seconds;
-    std::string remaining_us;  // microseconds
+    std::string remaining_us;  // the fraction of a second, in microseconds
 };
 
 wait_text text_of(std::chrono::microseconds length)

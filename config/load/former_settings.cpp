@@ -38,7 +38,7 @@ constexpr former_name former_names[] = {
     {"black_query_pattern_list", change_kind::renamed, "primary_routing_query_pattern_list"},
     {"follow_master_command", change_kind::renamed, "follow_primary_command"},
     {"ifconfig_path", change_kind::renamed, "if_cmd_path"},
-    // The samples of 3.7 to 4.2 had this name, which no version has read.
+    // The sample files of Pgpool-II 3.7 to 4.2 had this name, which no version has read.
     {"enable_multiple_failover_requests_from_node", change_kind::renamed,
      "allow_multiple_failover_requests_from_node"},
     {"wd_hostname", change_kind::numbered, "hostname"},
@@ -93,8 +93,9 @@ std::optional<bool> parse_boolean(std::string_view text)
     return std::get<bool>(*parsed);
 }
 
-/// The sample files up to 4.1 listed the sequence functions. In write_function_list, that value
-/// would mark all other functions as read-only, whereas an empty list consults the catalog.
+/// Whether black_function_list has only sequence functions, as in the sample files up to Pgpool-II
+/// 4.1. In write_function_list, that value would mark all other functions as read-only, whereas an
+/// empty list consults the catalog.
 bool is_old_default(std::string_view functions)
 {
     constexpr std::array known{"currval", "lastval", "nextval", "setval"};
@@ -111,8 +112,8 @@ bool lacks_index(std::string_view name)
     return row != nullptr && row->slots == slots::backends && row->name == name;
 }
 
-/// The old parameters numbered only the remote nodes. The local node becomes node 0, and the other
-/// numbers increase by one.
+/// Returns the current name of an old watchdog parameter. The old parameters numbered only the
+/// remote nodes. The local node becomes node 0, and the other numbers increase by one.
 std::string numbered_name(const former_name& former, std::string_view name)
 {
     if (!former.is_indexed) return fmt::format("{}0", former.current);
@@ -145,7 +146,7 @@ bool former_settings::is_on(std::string_view name) const
 std::optional<successor> former_settings::successor_of(const file_entry& entry) const
 {
     const auto* const former = find_former(entry.name);
-    // Up to 3.5, a name without an index meant node 0.
+    // Up to Pgpool-II 3.5, a name without an index meant node 0.
     if (former == nullptr && lacks_index(entry.name))
         return renamed(entry, fmt::format("{}0", entry.name), entry.value);
     if (former == nullptr) return for_old_keyword(entry);
@@ -205,7 +206,7 @@ std::optional<successor> former_settings::for_old_keyword(const file_entry& entr
                      .hint = {}};
 }
 
-/// Up to 4.1, three parameters determined the clustering mode. With master_slave_mode and
+/// Up to Pgpool-II 4.1, three parameters determined the clustering mode. With master_slave_mode and
 /// replication_mode both off, it was the mode now called raw.
 successor former_settings::mode_of(const file_entry& entry) const
 {
@@ -237,7 +238,8 @@ successor former_settings::mode_of(const file_entry& entry) const
     return replacement;
 }
 
-/// Up to 3.4, backend_socket_dir was the socket directory of all servers without a host name.
+/// Up to Pgpool-II 3.4, backend_socket_dir was the socket directory of all servers without a host
+/// name.
 successor former_settings::for_socket_directory(const file_entry& entry) const
 {
     auto replacement = for_removed(entry, {});

@@ -13,9 +13,9 @@
 namespace pgtorii::config {
 namespace {
 
-/// The defaults of these parameters admit more clients, grant other privileges, or protect
-/// connections less. Tokens, admin_users and stats_users are not listed, because deleting such a
-/// line revokes access.
+/// A reload is rejected if one of these parameters changes because its line is gone. Their defaults
+/// admit more clients, grant other privileges, or protect connections less. Tokens, admin_users and
+/// stats_users are not listed, because deleting such a line revokes access.
 constexpr std::string_view access_parameters[] = {
     "enable_pool_hba",
     "pool_passwd",
@@ -77,7 +77,8 @@ constexpr std::string_view safety_parameters[] = {
     "server_password_command",
 };
 
-/// Removing fewer settings from the end of a file often just undoes a temporary addition.
+/// A file that has lost this many settings from its end counts as truncated. Removing fewer often
+/// just undoes a temporary addition.
 constexpr std::size_t truncated_setting_count_min = 5;
 
 bool has_backend(const settings& values, std::size_t id)

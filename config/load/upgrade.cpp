@@ -41,7 +41,8 @@ public:
     }
 
 private:
-    /// Returns false if there was nothing to change.
+    /// Applies the corrections that the diagnostics propose. Returns false if there was nothing to
+    /// change.
     bool apply(const load_outcome& outcome)
     {
         bool has_changed = false;

@@ -7,7 +7,7 @@
 namespace pgtorii::config {
 namespace {
 
-/// PostgreSQL truncates longer names, and so does the startup parser.
+/// Truncates a name to 63 bytes, as PostgreSQL and pgtorii do with those in a startup message.
 std::string_view significant(std::string_view name)
 {
     constexpr std::size_t name_bytes_max = 63;
@@ -20,8 +20,8 @@ bool is_listed(const string_list& list, std::string_view name)
         list, [name](std::string_view each) { return each == "*" || significant(each) == name; });
 }
 
-/// The right side of the last pair for this name, or else for "*". Nullopt: there is no such pair,
-/// or its right side is "*".
+/// Returns the value of the last "name:value" pair for this name, or else for "*". Returns nullopt
+/// if there is no such pair, or if its value is "*".
 std::optional<std::string> mapped_name(const string_list& pairs, std::string_view name)
 {
     std::optional<std::string_view> exact;

@@ -6,16 +6,18 @@
 #include <string>
 #include <string_view>
 
-/// What the database name in a client's startup message stands for. `name` is that name.
+/// Maps `name`, the database name in a client's startup message, to a database and user on the
+/// servers.
 namespace pgtorii::config {
 
-/// By allowed_database_list and denied_database_list.
+/// Whether allowed_database_list and denied_database_list let clients connect to `name`.
 bool is_database_allowed(const settings& values, std::string_view name);
 
-/// The name of the database on the servers, by database_alias_list.
+/// Returns the name of the database on the servers, according to database_alias_list.
 std::string server_database_of(const settings& values, std::string_view name);
 
-/// The user that all its clients are on the servers, by server_user_list. Nullopt: their own.
+/// Returns the user from server_user_list as which all clients of this database log in to the
+/// servers, or nullopt if they keep their own.
 std::optional<std::string> server_user_of(const settings& values, std::string_view name);
 
 }  // namespace pgtorii::config

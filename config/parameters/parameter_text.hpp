@@ -6,10 +6,10 @@
 
 namespace pgtorii::config {
 
-/// What a parameter does, which values it takes, and when a change counts.
+/// Returns a text on what a parameter does, which values it takes, and when a change takes effect.
 std::string explained(const parameter& row);
 
-/// The default as it is written in a file. Empty: the parameter is not set by default.
+/// Returns the default as it is written in a file; empty if the parameter is not set by default.
 std::string written_default(const parameter& row);
 
 }  // namespace pgtorii::config

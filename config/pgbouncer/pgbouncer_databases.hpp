@@ -22,7 +22,7 @@ struct server_address {
 
 /// A line of the section [databases].
 struct pgbouncer_database {
-    const ini_entry* entry = nullptr;  ///< Not null.
+    const ini_entry* entry = nullptr;  ///< The line in pgbouncer.ini. Not null.
     std::map<std::string, std::string, std::less<>> options;
     std::vector<server_address> servers;
 
@@ -35,7 +35,8 @@ struct pgbouncer_database {
     std::string_view server_dbname() const;
 };
 
-/// `sockets` is the Unix socket directory for an entry without a host.
+/// Interprets a line of [databases]. `sockets` is the Unix socket directory for an entry without a
+/// host.
 pgbouncer_database database_of(const ini_entry& entry, std::vector<connection_option> options,
                                const std::string& sockets);
 

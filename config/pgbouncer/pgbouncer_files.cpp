@@ -162,7 +162,7 @@ secret field_of(const std::string& text)
 {
     const auto kind = password_entry_of(text).kind;
     if (kind == password_kind::md5 || kind == password_kind::scram) return secret{text};
-    auto field = "TEXT" + text;  // even if the password begins with AES
+    auto field = "TEXT" + text;  // TEXT marks clear text, even one that begins with AES
     secret parsed{field};
     wipe(field);
     return parsed;

@@ -155,8 +155,8 @@ private:
         std::vector<std::string> exceptions;
     };
 
-    /// Returns the databases in which `method` must be restricted. `named` lists the databases of
-    /// the record.
+    /// Returns the databases in which `method` must be restricted to the users in auth_file.
+    /// `named` lists the databases of the HBA record.
     user_limit limit_of(std::string_view method, const std::vector<std::string>& named) const
     {
         const auto is_limited = [&](const pgbouncer_database* each) {

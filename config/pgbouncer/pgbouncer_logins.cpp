@@ -82,7 +82,8 @@ private:
                 "Add each user to pool_passwd: pgtorii passwd -m -u NAME -f pgpool.conf");
     }
 
-    /// Passwords in [databases] are used to log in to the servers, not to authenticate clients.
+    /// Adds the passwords in [databases] to pool_passwd. They are used to log in to the servers,
+    /// not to authenticate clients.
     void add_server_passwords()
     {
         for (const auto* const each : cluster_.databases) {
@@ -242,8 +243,9 @@ user_lookup first_lookup(const pgbouncer_conversion& conversion, const pgbouncer
     return {};
 }
 
-/// PgBouncer's usual setup has a function that reads pg_authid in each database. A table of users,
-/// or a line with user=, indicates that each database has users of its own instead.
+/// One auth_query can serve several databases in PgBouncer's usual setup, where each has a function
+/// that reads pg_authid. A table of users, or a line with user=, indicates that each database has
+/// users of its own instead.
 bool uses_first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                        const pgbouncer_database& database)
 {

@@ -98,8 +98,9 @@ private:
             conversion_.diagnostics().back().level = severity::error;
     }
 
-    /// Entries for a primary and for its standby behave alike in pgtorii. The file does not show
-    /// which server is the standby, so each server gets a warning.
+    /// Warns that a [databases] entry for a standby is no longer read-only, because pgtorii sends
+    /// its writes to the primary. The file does not show which server is the standby, so each
+    /// server gets a warning.
     void warn_of_standby_lines(const std::vector<const pgbouncer_database*>& served)
     {
         if (cluster_.servers.size() < 2) return;

@@ -117,7 +117,8 @@ private:
         return parse_ini_integer(database.option(name)).value_or(0);
     }
 
-    /// Includes the reserve pool, because pgtorii opens connections only when clients wait.
+    /// Returns the database's pool_size plus its reserve pool, because pgtorii opens connections
+    /// only when clients wait.
     std::int64_t pool_size_of(const pgbouncer_database& database) const
     {
         const auto database_value = number_of(database, "pool_size");

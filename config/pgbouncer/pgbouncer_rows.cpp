@@ -24,7 +24,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "max_db_client_connections", number, "0"},
     {pgbouncer, "max_user_client_connections", number, "0"},
     {pgbouncer, "listen_backlog", ignored},
-    {pgbouncer, "so_reuseport", ignored},  // one process uses all cores
+    {pgbouncer, "so_reuseport", ignored},  // pgtorii uses all cores in one process
     {pgbouncer, "tcp_defer_accept", ignored},
     {pgbouncer, "peer_id", ignored},  // one process receives all cancel requests
 
@@ -112,7 +112,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "pidfile", custom, ""},
     {pgbouncer, "syslog", number, "0"},
     {pgbouncer, "syslog_facility", custom, "daemon"},
-    // The logs of the two programs must stay distinguishable.
+    // Not copied, so that the logs of PgBouncer and pgtorii stay distinguishable.
     {pgbouncer, "syslog_ident", ignored},
     {pgbouncer, "log_connections", flag, "1", "log_connections"},
     {pgbouncer, "log_disconnections", flag, "1", "log_disconnections"},
@@ -136,7 +136,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "pkt_buf", ignored},
     {pgbouncer, "sbuf_loopcnt", ignored},
     {pgbouncer, "tcp_socket_buffer", ignored},
-    {pgbouncer, "tcp_keepalive", ignored},  // always on
+    {pgbouncer, "tcp_keepalive", ignored},  // always on in pgtorii
     {pgbouncer, "tcp_keepcnt", number, "0", "tcp_keepalives_count"},
     {pgbouncer, "tcp_keepidle", number, "0", "tcp_keepalives_idle"},
     {pgbouncer, "tcp_keepintvl", number, "0", "tcp_keepalives_interval"},

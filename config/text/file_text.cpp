@@ -91,7 +91,7 @@ std::optional<std::string_view> file_text::next_line()
     const auto end = rest_.find(line_end_);
     auto line = rest_.substr(0, end);
     rest_.remove_prefix(end == rest_.npos ? rest_.size() : end + 1);
-    while (line.ends_with('\r')) line.remove_suffix(1);  // a file that was converted twice has two
+    while (line.ends_with('\r')) line.remove_suffix(1);  // converting to CRLF twice leaves two
     return line;
 }
 

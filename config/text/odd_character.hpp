@@ -17,11 +17,12 @@ struct odd_character {
     bool is_blank = false;   ///< The character looks like a space or is invisible.
 };
 
-/// Finds the first such character, or backtick, in `text`. Bytes that are not valid UTF-8 are read
-/// as Windows-1252.
+/// Finds the first typographic lookalike of an ASCII character, or backtick, in `text`. Bytes that
+/// are not valid UTF-8 are read as Windows-1252.
 std::optional<odd_character> find_odd_character(std::string_view text);
 
-/// Returns `text` with these characters replaced by their ASCII equivalents.
+/// Returns `text` with curly quotes, no-break spaces and the like replaced by their ASCII
+/// equivalents.
 std::string with_plain_characters(std::string_view text);
 
 /// Returns the length of the first UTF-8 character of `text`, or 0 if it is missing or invalid.

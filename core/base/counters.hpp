@@ -9,7 +9,8 @@
 
 namespace pgtorii {
 
-/// A counter that one thread changes and any thread reads. It needs only a plain load and store.
+/// A counter that one thread changes and any thread reads. With a single writer, it needs only a
+/// plain load and store.
 class relaxed_counter {
 public:
     void add(std::uint64_t by = 1)

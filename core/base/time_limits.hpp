@@ -10,9 +10,9 @@ namespace pgtorii {
 struct time_limits {
     using milliseconds = std::chrono::milliseconds;
 
-    /// How long BEGIN is deferred.
+    /// How long a client's BEGIN is held back from the server, to be sent with the next statement.
     milliseconds deferred_begin = from("PGTORII_TEST_DEFERRED_BEGIN_MS", 10);
-    /// How long BEGIN is deferred in a transaction that reads from a standby.
+    /// How long BEGIN is held back from the primary in a transaction that reads from a standby.
     milliseconds deferred_read = from("PGTORII_TEST_DEFERRED_READ_MS", 200);
     /// The pause after which a session that runs much DDL releases its connections.
     milliseconds ddl_pause = from("PGTORII_TEST_DDL_PAUSE_MS", 20);
@@ -21,14 +21,15 @@ struct time_limits {
     /// How long an idle connection is reserved for a session that may call currval(): enough
     /// for an application on a local network that does so at once.
     milliseconds currval_reservation = from("PGTORII_TEST_CURRVAL_RESERVATION_MS", 10);
-    /// How long a session that already holds a pool slot waits for another one on a standby.
+    /// How long a session that already holds a pool slot (the right to a server connection) waits
+    /// for another one on a standby.
     milliseconds standby_slot = from("PGTORII_TEST_STANDBY_SLOT_MS", 100);
     /// How long a pool keeps an idle pool slot for which a larger pool waits.
     milliseconds slot_linger = from("PGTORII_TEST_SLOT_LINGER_MS", 10);
     /// After a commit that takes this long, pgtorii checks whether the wait for synchronous
     /// standbys was canceled. One more round trip hardly delays such a request.
     milliseconds slow_commit = from("PGTORII_TEST_SLOW_COMMIT_MS", 100);
-    /// How long a cancel request waits for other instances.
+    /// How long a cancel request waits for the other pgtorii instances to which it was forwarded.
     milliseconds peer_cancel = from("PGTORII_TEST_PEER_CANCEL_MS", 3000);
 
 private:

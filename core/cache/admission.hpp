@@ -13,7 +13,8 @@ class cache_admission {
 public:
     /// At most this many results per second are cached at the first run of their query.
     static constexpr int first_runs_max = 200;
-    /// On average, reads spend at most 1/wait_ratio of the time waiting for standbys.
+    /// On average, reads spend at most 1/wait_ratio of the time waiting for a standby to catch up
+    /// so that their result can be cached.
     static constexpr int wait_ratio = 100;
     /// A burst of waits may have this total length.
     static constexpr std::chrono::milliseconds wait_burst{200};
@@ -35,7 +36,8 @@ public:
     {
         return wait_budget_full_at_ < now + wait_burst * wait_ratio;
     }
-    /// Charges the longest possible wait in advance, which limits concurrent waits too.
+    /// Charges the longest possible wait to the waiting budget in advance, which limits concurrent
+    /// waits too. end_wait() refunds the unused part.
     void begin_wait(clock::time_point now, clock::duration limit)
     {
         wait_budget_full_at_ = std::max(wait_budget_full_at_, now) + limit * wait_ratio;

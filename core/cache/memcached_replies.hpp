@@ -29,9 +29,10 @@ private:
     bool is_broken_ = false;
 };
 
-/// Returns the name of a memcached item in a cache generation. `kind` is 'r' for a result, 'v' for
-/// a table's version, 'w' for its count of writers, 'm' for the list of pgtorii processes, or 'l'
-/// for the lease of one process.
+/// Returns the name of a memcached item. `generation` is a random token that is replaced to
+/// invalidate the whole cache. `kind` is 'r' for a result, 'v' for a table's version, 'w' for its
+/// count of writers, 'm' for the list of pgtorii processes, or 'l' for the expiring list of tables
+/// that one process is writing (its lease).
 std::string item_name(std::string_view generation, char kind, std::string_view rest);
 /// Returns null if memcached has not sent this item.
 const std::string* value_of(const memcached_response::values& found, const std::string& name);

@@ -27,7 +27,8 @@ struct cache_report {
     bool is_on = false;
     std::chrono::system_clock::time_point began{};  ///< When counting began.
     std::uint64_t hits = 0;
-    /// Indexed by cache_refusal. `none` counts results that were missing or no longer valid.
+    /// Indexed by cache_refusal. The element for `none` counts results that were missing or no
+    /// longer valid.
     std::array<std::uint64_t, routing::cache_refusal_count> misses{};
     result_store::usage store{};
 
@@ -48,7 +49,7 @@ public:
 
     table_versions tables;
     result_store results;
-    /// Null without memcached. With memcached, `results` stays empty.
+    /// The cache in memcached, which is used instead of `results`. Null without memcached.
     std::unique_ptr<shared_results> shared;
     /// The server processes that have recently written for this pgtorii. A NOTIFY from one of them
     /// need not invalidate the cache, because its writes are known.
@@ -100,7 +101,7 @@ private:
 /// Invalidates all results of a database in memcached. Any thread.
 void invalidate_shared(shared_results& shared, std::string_view database);
 
-/// `cache` is null if the query cache is off.
+/// Returns the cache's statistics. `cache` is null if the query cache is off.
 cache_report report_of(const query_cache* cache);
 
 /// The tables that a session has written but not yet committed. Only the session's worker uses it.
@@ -119,7 +120,8 @@ public:
     void suspend(table_versions::pointer version);
     /// Records that no write has run, so that end() leaves the cached results valid.
     void cancel();
-    /// Must be called before sending a request that may commit the writes.
+    /// Blocks the cached results of the added tables. Must be called before sending a request that
+    /// may commit the writes.
     void begin();
     /// Ends the writes after a commit, a rollback or an unknown outcome. A standby must replay the
     /// logical timestamp `ticket` before its results for these tables are cached again.
@@ -137,10 +139,11 @@ public:
 private:
     struct write {
         table_versions::pointer version;
+        /// The table's cached results stay valid after end().
         bool keeps_results;
     };
     std::vector<write> written_;
-    std::size_t begun_count_ = 0;  // the leading elements of written_ that have begun
+    std::size_t begun_count_ = 0;  // the leading elements of written_ that begin() has blocked
     struct announcement {
         shared_results* memcached;
         std::vector<std::string> tables;

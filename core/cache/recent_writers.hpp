@@ -22,12 +22,12 @@ public:
     bool contains(std::uint32_t pid, clock::time_point now) const
     {
         const auto entry = slots_[pid % slots_.size()].load();
-        // The clock of another worker may be ahead.
+        // Accept the previous period, and the next, because another worker's clock may be ahead.
         return entry >= entry_of(pid, now) - 1 && entry <= entry_of(pid, now) + 1;
     }
 
 private:
-    /// Entries expire because another process can get the ID of one that has ended.
+    /// Entries expire after one or two periods, because a new server process can reuse a PID.
     static constexpr std::chrono::seconds period{4};
 
     static std::uint64_t entry_of(std::uint32_t pid, clock::time_point at)

@@ -29,7 +29,7 @@ public:
     /// The table versions in memcached; empty without memcached.
     std::vector<std::string> versions{};
     /// The logical timestamp that the standby must replay before the read is sent; nullopt if it
-    /// has.
+    /// has already done so.
     std::optional<std::uint64_t> awaited_ticket{};
 
     /// Appends bytes of the response.

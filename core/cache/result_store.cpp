@@ -20,7 +20,7 @@ result_store::result_store(const limits& bounds, std::size_t reader_count, std::
     : limits_(bounds),
       seed_(seed),
       epochs_(reader_count),
-      // A useful result takes at least a kilobyte.
+      // At most one bucket per kilobyte, because a useful result takes at least that much.
       buckets_(std::bit_ceil(std::clamp<std::size_t>(
           std::min(bounds.count_max, bounds.bytes_max / 1024), 64, bucket_count_max)))
 {
@@ -78,7 +78,7 @@ void result_store::destroy_retired()
 /// Second-chance eviction: entries that were not used since the last pass are evicted first.
 void result_store::evict()
 {
-    // If all entries are in use, examining each one would delay the caller.
+    // Limited, because if all entries are in use, examining each one would delay the caller.
     int second_chances = 100;
     while (bytes_ > limits_.bytes_max || order_.size() > limits_.count_max) {
         auto& oldest = *order_.front();

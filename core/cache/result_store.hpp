@@ -152,6 +152,7 @@ private:
         return buckets_[hash & (buckets_.size() - 1)];
     }
     entry* find_entry(std::string_view key, std::uint64_t hash);
+    /// Unlinks an entry. It is destroyed later, when no reader can still be using it.
     void retire(entry& victim);
     void evict();
     void destroy_retired();

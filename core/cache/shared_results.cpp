@@ -20,7 +20,8 @@ namespace {
 
 constexpr std::string_view generation_item = "pgtorii:generation";
 constexpr std::chrono::seconds retry_delay{1};
-/// Heartbeats prevent even the shortest idle_timeout of memcached, and detect a closed connection.
+/// How often a heartbeat request goes to memcached. It keeps even the shortest idle_timeout from
+/// closing the connection, and detects a closed one.
 constexpr std::chrono::milliseconds heartbeat_period{500};
 static_assert(heartbeat_period * 10 < write_leases::lease_life);
 constexpr std::chrono::minutes failure_log_interval{1};
@@ -41,8 +42,8 @@ std::vector<std::string> hashed_names(const std::vector<std::string>& tables)
     return names;
 }
 
-/// Returns a version suffix that changes every minute if a lease has expired. A statement of a dead
-/// pgtorii process may still be running, and may commit at any time.
+/// Returns a suffix for a table's version that changes every minute, or "" if `expired_processes`
+/// is empty. Those pgtorii processes seem dead, but their statements may still commit at any time.
 std::string expired_lease_suffix(const std::string& expired_processes)
 {
     if (expired_processes.empty()) return {};
@@ -51,13 +52,14 @@ std::string expired_lease_suffix(const std::string& expired_processes)
                        std::chrono::floor<std::chrono::minutes>(now).count());
 }
 
-/// This command follows those with noreply, so that there is a response to wait for.
+/// Returns a `get` of the cache generation, the token in all item names. It is sent after commands
+/// with noreply, so that there is a response to wait for.
 std::string get_generation_command()
 {
     return fmt::format("get {}\r\n", generation_item);
 }
 
-/// memcached would interpret more than 30 days as a Unix time.
+/// Returns memqcache_expire, capped at 30 days: memcached would interpret more as a Unix time.
 long expiry_seconds_of(const config::settings& settings)
 {
     constexpr std::chrono::seconds longest = std::chrono::days{30};
@@ -101,12 +103,14 @@ void shared_results::stop()
 void shared_results::add(request what)
 {
     boost::asio::post(control_, [this, what = std::move(what)]() mutable {
-        // A dropped request may be a write, so reconnect, which invalidates the whole cache.
+        // The queue is full. A dropped request may be a write, so reconnect, which invalidates the
+        // whole cache.
         if (requests_.size() >= request_count_max) {
             is_unresponsive_ = true;
             give_up();
         }
-        // memcached may be up again, and other pgtorii processes may already be using it.
+        // A write tries to connect even after a failure: memcached may be up again, and other
+        // pgtorii processes may already be using it.
         const bool may_connect = !is_unresponsive_ && (what.is_write || is_reachable());
         if (tasks_.is_stopped() || (!connection_ && !may_connect)) {
             abandon(what);
@@ -132,7 +136,8 @@ void shared_results::lookup(std::vector<std::string> tables, std::string item,
     auto text = [this, names, item](const std::string& generation, bool is_retry) {
         std::string commands;
         for (const auto& each : *names) {
-            // A version is missing if the table was not written recently, or after an eviction.
+            // A retry creates the missing table versions. A version is missing if the table was not
+            // written recently, or after an eviction.
             if (is_retry) commands += add_command(item_name(generation, 'v', each), random_token());
         }
         commands += "get";
@@ -191,8 +196,9 @@ void shared_results::begin_writes(std::vector<std::string> tables,
          .is_write = true});
 }
 
-/// Sets the new versions first, so a reader that sees no write in progress also sees them. A
-/// generation that began during the write may contain results from before its end.
+/// Gives the tables new versions before it withdraws the write, so a reader that sees no write in
+/// progress also sees those versions. This is needed even if the cache was reset (a new generation)
+/// during the write, because it may contain results from before the write's end.
 void shared_results::end_writes(std::vector<std::string> tables, std::string write_id)
 {
     auto text = [this, names = hashed_names(tables)](const std::string& generation, bool) {
@@ -214,8 +220,9 @@ void shared_results::invalidate_all()
     }});
 }
 
-/// Returns a request that renews this process's lease in memcached. If the cache generation has
-/// changed, the request is retried at once, which announces the writes in progress again.
+/// Returns a request that renews this process's lease (its expiring list of tables being written)
+/// in memcached. If the cache generation has changed, the request is retried at once, which
+/// announces the writes in progress again.
 shared_results::request shared_results::heartbeat()
 {
     auto text = [this](const std::string& generation, bool) {
@@ -242,8 +249,8 @@ awaitable<> shared_results::serve()
             is_second_try = false;
         } else if (!is_unresponsive_ && !tasks_.is_stopped() &&
                    !std::exchange(is_second_try, true)) {
-            // memcached has closed the connection. Commands that it has run already do no harm:
-            // the next connection has another generation.
+            // memcached has closed the connection: reconnect and resend once. Commands that it has
+            // run already do no harm, because the next connection uses new item names.
             disconnect();
         } else {
             is_unresponsive_ = true;
@@ -288,8 +295,8 @@ awaitable<bool> shared_results::send_next_batch()
     co_return false;
 }
 
-/// Connects and starts a new generation, because the other processes have missed any writes made
-/// while this one was disconnected.
+/// Connects and invalidates the shared cache by starting a new generation of item names, because
+/// the other pgtorii processes have missed any writes made while this one was disconnected.
 awaitable<bool> shared_results::open()
 {
     const auto began = clock::now();
@@ -372,7 +379,8 @@ awaitable<bool> shared_results::read_answer(memcached_response& into)
     co_return true;
 }
 
-/// Delivers a response if its request used the current generation, and otherwise retries.
+/// Passes a response to its request's callback. Retries the request instead if the cache generation
+/// (the token in all item names) has changed since it was sent.
 void shared_results::complete(request done, const values& found, const std::string& sent_generation)
 {
     const auto* const now = value_of(found, std::string{generation_item});

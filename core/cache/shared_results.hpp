@@ -59,8 +59,8 @@ public:
     /// Stores a serialized and signed result under its hashed cache key.
     void keep(std::string item, std::string sealed);
     /// Announces that a server may commit a write to these tables. The callback receives an ID for
-    /// the write, even if memcached is unreachable. The write is announced again in each new
-    /// generation, until end_writes() is called with that ID.
+    /// the write, even if memcached is unreachable. The write is announced again whenever the whole
+    /// cache is invalidated, until end_writes() is called with that ID.
     void begin_writes(std::vector<std::string> tables, std::function<void(std::string)> callback);
     /// Ends a write, whatever its outcome. `write_id` comes from begin_writes(); if it is empty,
     /// the tables only get new versions.
@@ -75,7 +75,8 @@ private:
     using values = memcached_response::values;
     /// A request to memcached: commands with noreply, followed by one `get`.
     struct request {
-        /// Builds the commands for a generation. `is_retry` is true after an unsuccessful attempt.
+        /// Builds the commands. `generation` is the token in all current item names. `is_retry` is
+        /// true after an unsuccessful attempt.
         std::function<std::string(const std::string& generation, bool is_retry)> text;
         /// Receives the items, or null if memcached is unreachable, and returns false to retry. It
         /// is empty if no caller waits and the request is valid in any generation.
@@ -102,7 +103,7 @@ private:
     void give_up();  // disconnects, and fails all queued requests
 
     boost::asio::io_context& control_;
-    const long expiry_seconds_;  // in seconds
+    const long expiry_seconds_;  // the lifetime of a stored result; zero for no limit
     const std::string secret_;
     ha::address_source addresses_;
     const std::string hostname_;

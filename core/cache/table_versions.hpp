@@ -80,7 +80,8 @@ public:
     {
     }
 
-    /// `table` is "schema.name", or empty for the whole database.
+    /// Returns the key of a table's version. `table` is "schema.name", or empty for the whole
+    /// database.
     static std::string name_of(std::string_view database, std::string_view table)
     {
         std::string name;

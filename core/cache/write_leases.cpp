@@ -10,7 +10,8 @@ namespace {
 
 constexpr std::string_view any_table = "*";
 
-/// memcached pads a decremented number with spaces. A value that is not a number counts as a write.
+/// Parses a table's writer count. memcached pads a decremented number with spaces. A value that is
+/// not a number counts as a write.
 std::uint64_t writer_count_in(const std::string* text)
 {
     if (!text) return 0;
@@ -19,7 +20,7 @@ std::uint64_t writer_count_in(const std::string* text)
     return count;
 }
 
-/// The list must be validated because its names become part of commands.
+/// Validates the list of pgtorii processes from memcached, whose names become part of commands.
 bool is_process_list(std::string_view text)
 {
     return text.size() % write_leases::name_bytes == 0 &&
@@ -116,7 +117,8 @@ write_leases::write_status write_leases::judge(const std::string& generation,
     const auto count = writer_count_in(value_of(found, item_name(generation, 'w', table)));
     write_status status{.is_written = count % process_share != 0};
     if (count < process_share) return status;
-    // The writer may be a process whose lease was not fetched.
+    // If the process list has changed, assume a write: the writer may be a process whose lease (its
+    // list of tables being written) was not fetched.
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
     if (!list || *list != process_list_) return {.is_written = true};
     for (std::size_t at = 0; at < process_list_.size(); at += name_bytes) {

@@ -41,8 +41,9 @@ public:
     void begin(const std::string& write, std::vector<std::string> tables);
     /// Does nothing for a write that has not begun.
     void end(const std::string& write);
-    /// Returns the commands that renew the lease and bring the counts up to date. They must reach
-    /// memcached, or else this generation must not be used again.
+    /// Returns the commands that renew this process's lease (its list of tables being written) and
+    /// update the tables' writer counts. They must reach memcached, or else this cache generation
+    /// must not be used again.
     std::string renew(const std::string& generation);
     /// Checks the response to a `get` of items() that followed renew(). If memcached has lost the
     /// process list, the next renew() adds this process again.

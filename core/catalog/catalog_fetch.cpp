@@ -15,7 +15,8 @@ using routing::entry_kind;
 
 namespace {
 
-/// Tags rows that show a lookup statement replaced by PREPARE.
+/// Tags the query that detects whether user code has replaced one of pgtorii's prepared catalog
+/// queries with PREPARE. Any row from it fails the lookup.
 constexpr std::uint32_t forgery_tag = 100;
 
 std::string_view query_of_kind(entry_kind kind)
@@ -46,8 +47,8 @@ std::string_view catalog_encoding(const server_link& link)
     return "UTF8";
 }
 
-/// Some releases of PostgreSQL lose the role when they undo SET SESSION AUTHORIZATION, so SET LOCAL
-/// cannot be used for it.
+/// Restores the connection's login user. Some releases of PostgreSQL lose the role when they undo
+/// SET SESSION AUTHORIZATION, so SET LOCAL cannot be used for it.
 void reset_user(internal_connection& connection)
 {
     // Unlike DISCARD ALL, this keeps the prepared lookup statements.
@@ -56,7 +57,8 @@ void reset_user(internal_connection& connection)
     connection.link()->note_discard_all();
 }
 
-/// Returns the settings under which names are read. A rollback to the savepoint undoes them.
+/// Returns SQL for the settings under which names are read. A rollback to the savepoint undoes
+/// them.
 std::string name_settings(const server_link& link)
 {
     return fmt::format(
@@ -64,16 +66,18 @@ std::string name_settings(const server_link& link)
         catalog_encoding(link));
 }
 
-/// The planner does not know how few rows are wanted, and a wrong guess reads a whole catalog,
-/// builds a large hash table or starts parallel workers. All users share the results, so the last
-/// statement makes sure that no function has replaced a query by DEALLOCATE and PREPARE.
+/// Begins a read-only transaction for catalog queries, with settings that force index scans: the
+/// planner does not know how few rows are wanted, and a wrong guess reads a whole catalog, builds a
+/// large hash table or starts parallel workers. All users share the results, so the last statement
+/// makes sure that no function has replaced a query by DEALLOCATE and PREPARE.
 void begin_lookup_transaction(internal_connection& connection, bool commits = false)
 {
     const auto& link = *connection.link();
     auto sql = fmt::format(
         "{}BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY; SET LOCAL statement_timeout = {};",
         commits ? "COMMIT; " : "", connection.time_limit().count());
-    // A role that a login event trigger has set is not the default.
+    // Undo a session's SET ROLE. A fresh connection keeps its role, which a login event trigger may
+    // have set to something other than the default.
     if (!link.is_fresh()) sql += " SET LOCAL role TO DEFAULT;";
     if (link.settings) sql += " SET LOCAL idle_in_transaction_session_timeout = 0;";
     connection.query(
@@ -168,7 +172,8 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
                                             &session_settings::setting::name) > 0)
         reset_user(connection);
     const bool has_path = arrays.erase(entry_kind::search_path) > 0;
-    // The path comes from the server's caches, which an open transaction may not have updated.
+    // A search path needs a new transaction: it comes from the server's caches, which an open
+    // transaction may not have updated.
     if (link.status == 'I' || has_path) begin_lookup_transaction(connection, link.status != 'I');
     if (has_path && !add_path_query(connection, space) && !arrays.empty())
         begin_lookup_transaction(connection);

@@ -21,7 +21,8 @@ using failure_kind = internal_connection::error::kind;
 
 namespace {
 
-/// Returns the time between catalog checks. A cache entry stays valid for at most two intervals.
+/// Returns the time between catalog checks, which find DDL that bypassed pgtorii. A cache entry
+/// stays valid for at most two intervals.
 clock::duration check_interval(const config::settings& settings)
 {
     const clock::duration interval = settings.catalog_check_interval;
@@ -53,7 +54,8 @@ void log_lookup(config::message_level level, const pool& of, const std::string& 
 
 catalog_reader::~catalog_reader()
 {
-    // The worker is stopping. The sessions of other workers continue after catalog_wait_timeout.
+    // The worker is stopping, so discard the queued lookups. The sessions of other workers continue
+    // after catalog_wait_timeout.
     while (!has_stopped_ && !catalog_.lookups.try_stop()) catalog_.lookups.take(0);
 }
 
@@ -116,7 +118,8 @@ std::vector<entry_key> catalog_reader::missing_keys()
     return keys;
 }
 
-/// Without a primary, any server is acceptable, so that reads can continue.
+/// Returns the node to run catalog queries on, or -1. Without a primary, any server is acceptable,
+/// so that reads can continue.
 int catalog_reader::choose_node(bool wants_primary) const
 {
     const auto& view = *home_.view;
@@ -124,7 +127,7 @@ int catalog_reader::choose_node(bool wants_primary) const
         return view.is_valid(id) && !view.nodes[static_cast<std::size_t>(id)].is_closed;
     };
     const auto& settings = *home_.settings;
-    // A standby may lack recent DDL.
+    // Use a standby only if there was no recent DDL, which it may not have replayed.
     if (settings.relcache_query_target == config::catalog_node::load_balance_node &&
         !wants_primary &&
         catalog_.is_unchanged_since(clock::now() - 2 * settings.catalog_check_interval)) {
@@ -179,7 +182,7 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     database_catalog::check new_check{clock::now(), check_interval(*home_.settings), {}};
     if (const auto expire = home_.settings->relcache_expire; expire.count() > 0)
         new_check.path_lifetime = std::min<clock::duration>(new_check.path_lifetime, expire / 2);
-    // Another database's check may just have taken the snapshot.
+    // Save a round trip if another database's catalog check has just read the primary's snapshot.
     if (auto last = catalogs_.last_snapshot();
         catalog_.is_confirmed(new_check.began) &&
         last.asked_at >= std::max(request.asked_at, new_check.began - new_check.interval / 10)) {
@@ -204,8 +207,8 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     };
     connection_.query(routing::queries::snapshot, 1);
     connection_.query(routing::queries::load_time, 3);
-    // Read the statistics counters before the first entry. Without that baseline, the first
-    // statement with unknown effects would be suspected of DDL.
+    // Read the system catalogs' statistics counters before the first entry is cached. Without that
+    // baseline, the first statement with unknown effects would be suspected of DDL.
     if (!catalog_.peek({}) && request.space->failure_count == 0)
         connection_.query(routing::queries::effect_check, 2);
     auto failure = co_await connection_.exchange(take_snapshot);
@@ -285,7 +288,7 @@ task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request
     for (const auto& [key, found] : rows) {
         entries.emplace_back(key, routing::make_entry(key, found, catalog_.peek(key)));
         if (clock::now() < yield_at) continue;
-        // Parsing is slow, so yield.
+        // Parsing definitions is slow, so let this worker's sessions run.
         (void)co_await connection_.pause(std::chrono::milliseconds{1});
         yield_at = clock::now() + std::chrono::milliseconds{2};
     }
@@ -299,7 +302,8 @@ void catalog_reader::fail(const lookup_request& request, const internal_connecti
 {
     using std::chrono::seconds;
     connection_.close();
-    // A function may have run DEALLOCATE ALL on that connection.
+    // A prepared statement is missing: a function may have run DEALLOCATE ALL on that connection.
+    // Retry once on another.
     if (failure.sqlstate == "26000" && !std::exchange(has_retried_, true)) return;
     const unsigned count = request.space->failure_count++;
     constexpr seconds backoff_max{30};
@@ -308,7 +312,7 @@ void catalog_reader::fail(const lookup_request& request, const internal_connecti
     if (failure.what == failure_kind::query_failed)
         backoff = std::min(seconds{1 << std::min(count, 5U)}, backoff_max);
     request.space->retry_at = clock::now() + backoff;
-    // The health check reports a server that is down.
+    // Log connection failures only rarely, because the health check reports a server that is down.
     constexpr unsigned report_rate = 64;
     constexpr unsigned first_warning = 3;
     if (count % report_rate == first_warning || failure.what == failure_kind::query_failed) {

@@ -20,8 +20,9 @@ struct catalog_observers {
     std::function<void(std::string_view database)> invalidate_results;
 };
 
-/// Serves the lookup_queue of one database until it is empty. It does not depend on the sessions
-/// that wait, so a slow lookup finishes without them. Only its own worker may use it.
+/// Runs the system catalog queries that sessions have queued for one database, until the queue is
+/// empty. It does not depend on the sessions that wait, so a slow lookup finishes without them.
+/// Only its own worker may use it.
 class catalog_reader {
 public:
     catalog_reader(link_home& home, internal_connection& connection, catalog_generations& all,

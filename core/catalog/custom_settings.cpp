@@ -52,7 +52,7 @@ void custom_settings::expire(clock::duration age)
     due_at_ = std::min(due_at_, scanned_at_ + age);
 }
 
-/// The caller holds the mutex.
+/// Rebuilds `known_` from the scanned and the analyzed setting names. The caller holds the mutex.
 void custom_settings::publish()
 {
     std::vector<std::string_view> names;
@@ -104,7 +104,7 @@ custom_settings::known_ptr custom_settings::add_scan_result(std::span<const std:
     if (began < scanned_at_) return known_;
     scanned_ = std::move(found);
     scanned_at_ = began;
-    // DDL on a direct connection may add code that no lookup ever reads.
+    // Scan again in a minute: DDL that bypasses pgtorii may add code that no catalog lookup reads.
     if (began > expired_at_) due_at_ = began + std::chrono::minutes{1};
     publish();
     return known_;

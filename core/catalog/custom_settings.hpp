@@ -32,7 +32,8 @@ public:
     /// Returns an SQL expression, with a leading comma, that lists the values of these settings.
     static std::string values_sql(std::span<const std::string_view> names);
 
-    /// Returns null if the sources must be scanned first.
+    /// Returns the SQL for the known settings, or null if the database's code must be scanned
+    /// first.
     known_ptr find(clock::time_point now) const;
     /// Takes the DataRow bodies of queries::setting_sources, which was sent at `began`.
     known_ptr add_scan_result(std::span<const std::string> rows, clock::time_point began);

@@ -117,7 +117,8 @@ bool database_catalog::note_reload_count(std::uint64_t count)
 
 void database_catalog::rely_on()
 {
-    // No session has reported catalog changes so far.
+    // On the first call, mark all entries as stale: until now, sessions have not reported their
+    // catalog changes.
     if (!is_relied_on_.exchange(true)) doubt();
 }
 
@@ -186,7 +187,8 @@ void database_catalog::add_stale(std::vector<routing::entry_key>& keys)
     if (std::ranges::none_of(keys,
                              [this](const auto& each) { return store_.peek(each) != nullptr; }))
         return;
-    // A migration misses a few entries after each statement, and never needs the rest.
+    // Prefetch stale entries only after several misses. A schema migration misses a few entries
+    // after each statement, and never needs the rest.
     constexpr std::size_t miss_count_min = 8;
     constexpr std::size_t batch_size = 256;
     if (++stale_miss_count_ > miss_count_min) store_.add_stale(batch_size, keys);

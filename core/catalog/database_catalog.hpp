@@ -17,7 +17,8 @@
 
 namespace pgtorii::core {
 
-/// The catalog cache of one database, and its validity. Any thread.
+/// The catalog cache of one database, and its validity. A revision is a counter that orders changes
+/// to the cache. Facts are what the cache implies about a statement. Any thread.
 ///
 /// Invariants:
 /// - Facts and cached results are used only while is_confirmed().
@@ -27,11 +28,13 @@ class database_catalog : public catalog_change_counter {
 public:
     lookup_queue lookups;
     custom_settings settings;
-    /// An administrator has revoked set_config(), so checks can't limit their waits for locks.
+    /// An administrator has revoked set_config(), so pgtorii's internal queries can't limit their
+    /// waits for locks.
     std::atomic<bool> refuses_set_config{false};
 
     routing::revision revision() const { return revision_.load(std::memory_order_acquire); }
-    /// Returns the oldest revision whose facts a request that began at `begun` may use.
+    /// Returns the oldest cache revision whose entries a request that began at revision `begun` may
+    /// use.
     routing::revision min_revision_for(routing::revision begun) const
     {
         return std::max(begun, required_revision_.load(std::memory_order_acquire));
@@ -53,14 +56,14 @@ public:
     routing::resolution resolve(const routing::catalog_namespace& space,
                                 const routing::query_facts& text, routing::revision min_revision);
 
-    // Reports of changes.
+    // The functions below report catalog changes to the cache.
 
     /// Records that DDL has been committed, or may have been.
     void changed(routing::ddl_scope scope, routing::name_mask names);
     /// Records a write that ended while DDL may have been committed but not yet reported.
     void note_concurrent_write(routing::name_mask names) { concurrent_writes_ |= names; }
     /// Returns true if a concurrent write has used one of these names. The caller then invalidates
-    /// all results, which accounts for the other writes too.
+    /// all results in the query cache, which accounts for the other writes too.
     bool take_concurrent_writes(routing::name_mask names)
     {
         const bool is_used = routing::overlap(concurrent_writes_, names);
@@ -69,7 +72,8 @@ public:
     }
     /// Records that user code may have run DDL.
     void suspect(routing::ddl_scope scope);
-    /// Returns the scope of the DDL that the checked connection may have run.
+    /// Returns the scope of the DDL that a connection may have run, judging by the system catalogs'
+    /// statistics counters in `observed`.
     routing::ddl_scope changes_in(const routing::effect_check& observed) const;
     /// Stores the catalogs' statistics counters as the baseline, after their changes have been
     /// handled.
@@ -81,8 +85,8 @@ public:
     /// Marks all entries as stale even for the requests in progress, because the change may precede
     /// them.
     void doubt();
-    /// `version` is the memcached version that covers all databases. A change means that some
-    /// pgtorii process has run DDL.
+    /// Marks all entries as stale if `version`, the token in memcached that covers all databases,
+    /// has changed. A change means that some pgtorii process has run DDL.
     void note_shared_version(std::string_view version);
     /// Returns true, and has search paths read again, if a server has reloaded since the last call.
     bool note_reload_count(std::uint64_t count);
@@ -100,7 +104,8 @@ public:
     }
     /// Returns true if the last check is recent enough for the cache to be used.
     bool is_confirmed(clock::time_point now) const { return now < confirmed_until_.load(); }
-    /// Returns true for one of the callers that find a check due, and again after a second.
+    /// Returns true if the caller is to start the catalog check that is due. At most one caller per
+    /// second gets true.
     bool claim_check(clock::time_point now);
 
     struct check {
@@ -108,7 +113,7 @@ public:
         clock::duration interval;
         std::string snapshot;  ///< The primary's snapshot, which changes with every commit.
         clock::duration path_lifetime = std::chrono::minutes{1};  // of resolved search paths
-        /// Older entries become stale when the check ends.
+        /// Entries read before this revision become stale when the check ends.
         routing::revision since = 0;
         /// The cache entries still to be read, last first.
         std::vector<routing::entry_key> keys{};
@@ -139,7 +144,7 @@ public:
     bool trim(std::size_t bytes_max);
 
 private:
-    // The caller holds the mutex.
+    // The callers of these three functions hold the mutex.
     routing::revision invalidate(routing::ddl_scope scope, bool is_ddl = false);
     void confirm(const check& by);
     routing::revision last_change_of(routing::name_mask names) const;
@@ -147,7 +152,8 @@ private:
     std::atomic<routing::revision> revision_{1};
     std::atomic<routing::revision> required_revision_{1};  // no request may use older facts
     std::atomic<routing::revision> changed_at_{0};  // the last possible change of a definition
-    std::atomic<routing::revision> altered_at_{0};  // also counts TRUNCATE and changed roles
+    // Like changed_at_, but also counts TRUNCATE and changed roles.
+    std::atomic<routing::revision> altered_at_{0};
     std::atomic<clock::time_point> due_at_{clock::time_point::min()};
     std::atomic<clock::time_point> confirmed_until_{clock::time_point::min()};
     std::atomic<clock::time_point> name_hidden_at_{clock::time_point::min()};
@@ -158,9 +164,10 @@ private:
     routing::catalog_store store_;
     routing::revision all_changed_at_ = 0;  // the last change that may concern any name
     std::size_t stale_miss_count_ = 0;      // since the last invalidation
-    std::string snapshot_;                  // predates the reading of every fresh entry
+    // A snapshot of the primary from before every fresh entry was read.
+    std::string snapshot_;
     routing::effect_check::counters counters_;
-    std::string shared_version_;  // from memcached
+    std::string shared_version_;  // the last argument of note_shared_version()
     std::uint64_t reload_count_ = 0;
     clock::time_point paths_read_from_ = clock::now();  // when search paths were last made stale
     // When the last complete check began.

@@ -17,12 +17,14 @@ runtime::task<> check_pool_defaults(internal_connection& connection, link_pool& 
         };
         connection.query(query.sql_for(target->user), 1);
         failure = co_await connection.exchange(take_row);
-        // The recorded defaults may date from when this server was a standby.
+        // Also compare with the pool's own defaults: the recorded ones may date from when this
+        // server was a standby.
         is_confirmed = !failure && history.confirm(primary, query.answer()) &&
                        known.defaults->id() == target->defaults_id;
     }
     connection.release();
-    // A login would not reach the server either.
+    // If the pool's defaults may have changed, send its next login to a server. Not if the server
+    // is unreachable, because that login would fail too.
     if (!is_confirmed && (!failure || failure->what != kind::no_server))
         links.require_login(target);
     history.end_check();

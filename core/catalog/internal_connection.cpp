@@ -56,7 +56,8 @@ task<bool> internal_connection::pause(clock::duration length)
     co_return is_interrupted;
 }
 
-/// Returns false after a timeout, or if the server is down.
+/// Waits for the next event on the connection. Returns false after a timeout, or if the server is
+/// down.
 task<bool> internal_connection::wait()
 {
     (void)co_await events_;
@@ -106,7 +107,8 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
 task<internal_connection::outcome>
 internal_connection::open_with_retry(std::shared_ptr<pool> target, int node)
 {
-    // Logins and the lookups of other databases hold the reserve pool slots only briefly.
+    // A short wait is enough: logins and the catalog lookups of other databases use the pool's
+    // reserve connections only briefly.
     const auto until = clock::now() + std::chrono::milliseconds{100};
     for (;;) {
         auto failure = co_await open(target, node);

@@ -64,7 +64,8 @@ public:
     /// Waits for that time, or until interrupt(). Returns false if the time has passed.
     runtime::task<bool> pause(clock::duration length);
     void interrupt();
-    /// Ends the wait if the server is marked down, since a hung server would never respond.
+    /// Called when the state of the servers changes. Ends a wait if the server is marked down,
+    /// since a hung server would never respond.
     void on_view_changed();
     /// The limit for opening and for each exchange.
     std::chrono::milliseconds time_limit() const;

@@ -16,17 +16,20 @@ namespace pgtorii::core {
 
 struct pool;
 
+/// A request to read the system catalog entries that a query needs.
 struct lookup_request {
     std::shared_ptr<core::pool> pool;      ///< Provides the connection.
     routing::catalog_namespace_ptr space;  ///< The role and search_path of the session.
-    routing::query_facts_ptr text;  ///< Null asks for a catalog check that begins after `asked_at`.
-    std::uint64_t floor = 0;        ///< Entries read since this catalog revision count as fresh.
+    /// The query to look up. Null asks instead for a recheck of the cached entries that begins
+    /// after `asked_at`.
+    routing::query_facts_ptr text;
+    std::uint64_t floor = 0;  ///< Entries read since this catalog revision count as fresh.
     clock::time_point asked_at{};
     std::function<void()> wake{};  ///< Called once on any thread, also after a failure.
 };
 
-/// The requests of all workers for one database. One catalog_reader at a time serves them, so
-/// concurrent misses share their queries and one connection. Any thread.
+/// The catalog lookups of all workers for one database. One catalog_reader at a time serves them,
+/// so concurrent misses share their queries and one connection. Any thread.
 class lookup_queue {
 public:
     enum class outcome : std::uint8_t {
@@ -54,7 +57,8 @@ public:
         return outcome::needs_reader;
     }
 
-    /// Called by the reader before each round trip, with the number of requests that it still has.
+    /// Returns the queued requests. The catalog_reader calls it before each round trip, with the
+    /// number of requests that it still has.
     std::vector<lookup_request> take(std::size_t held_count)
     {
         const std::lock_guard guard{mutex_};
@@ -63,7 +67,7 @@ public:
         return std::exchange(requests_, {});
     }
 
-    /// Unregisters the reader and returns true, unless requests have arrived.
+    /// Unregisters the catalog_reader and returns true, unless requests have arrived.
     bool try_stop()
     {
         const std::lock_guard guard{mutex_};
@@ -73,7 +77,8 @@ public:
         return true;
     }
 
-    /// Records that the reader has run out of work. Returns how often it has in quick succession.
+    /// Records that the catalog_reader has run out of work. Returns how often it has in quick
+    /// succession.
     std::size_t count_burst()
     {
         const std::lock_guard guard{mutex_};

@@ -37,12 +37,13 @@ struct bound_session {
 /// Asks which sessions cannot leave the primary.
 struct bound_query {
     int node = -1;                      ///< The primary.
-    std::chrono::milliseconds limit{};  ///< A transaction that is older is blocking.
-    bool terminates = false;            ///< Ends the blocking sessions.
+    std::chrono::milliseconds limit{};  ///< An older transaction blocks the switchover.
+    bool terminates = false;            ///< Terminate the sessions that block the switchover.
     std::uint32_t after_pid = 0;        ///< For paging: only higher process IDs are listed.
     friend bool operator==(const bound_query&, const bound_query&) = default;
 };
 
+/// The sessions of all watchdog nodes that cannot leave the primary.
 struct bound_list {
     std::vector<bound_session> sessions{};
     std::vector<int> unresponsive_nodes{};  ///< Watchdog nodes whose sessions are unknown.

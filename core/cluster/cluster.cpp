@@ -214,7 +214,8 @@ void cluster::use_tls(const runtime::tls_contexts& tls)
     roles_.use_tls(tls.servers);
 }
 
-/// With managed failover, the watchdog decides whether the clients of this node may write.
+/// Returns the state of the servers as sessions may see it. If pgtorii manages failover, the
+/// watchdog decides whether the clients of this node may write.
 ha::cluster_view_ptr cluster::allowed_view()
 {
     const auto& seen = monitor_->view();
@@ -232,7 +233,8 @@ void cluster::publish_view()
         const auto& before = id < view_->nodes.size() ? view_->nodes[id] : node;
         if (node.id == view->primary)
             is_other_server = node.generation_min != before.generation_min;
-        // A server that is shutting down waits for its connections to close.
+        // Close the idle connections to an unusable or changed server. One that is shutting down
+        // waits for its connections to close.
         if (!node.is_valid() || node.is_closed || node.generation != before.generation)
             pool_.drop_node(node.id);
         const bool is_new =
@@ -263,7 +265,7 @@ void cluster::publish_view()
         });
 }
 
-/// Warns once for each connection limit that a node reports.
+/// Warns if the pools can exceed the server's connection limit, once for each value of that limit.
 void cluster::check_connection_limit(const ha::node_view& node)
 {
     if (node.connection_count_max == 0) return;
@@ -331,7 +333,8 @@ void cluster::leave_database(const std::string& database)
     on_each_context([this, database](cluster_context& context) {
         context.idle.drop_if(
             [&database](const server_link& link) { return link.home()->database == database; });
-        // The shared pool comes second: until now this worker may have released connections to it.
+        // Close the shared pool's connections second: until now this worker may have released
+        // connections to it.
         pool_.leave_database(database, context.loop.now());
     });
 }

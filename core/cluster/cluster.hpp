@@ -36,9 +36,10 @@ struct cluster_status {
     ha::shared_failover_history failovers;  ///< The failover history.
 };
 
-/// Owns the components for a primary and its standbys: the view, monitoring, failover and recovery,
-/// the connection pool and the query cache. Control thread only, unless a function is marked
-/// otherwise. Each worker has a cluster_context, to which this class posts every change.
+/// Owns the components for a primary and its standbys: the view (a snapshot of the servers'
+/// states), monitoring, failover and recovery, the connection pool and the query cache. Control
+/// thread only, unless a function is marked otherwise. Each worker has a cluster_context, to which
+/// this class posts every change.
 class cluster final : public cluster_operations {
 public:
     /// The parts of the process that a cluster uses. They outlive it.
@@ -56,7 +57,8 @@ public:
             login_rules_ptr login, const runtime::tls_contexts& tls, bool discards_status);
     ~cluster() override;
 
-    /// Creates a worker's part, before start(). The caller keeps it until all workers have stopped.
+    /// Creates a worker thread's cluster_context, before start(). The caller keeps it until all
+    /// workers have stopped.
     std::unique_ptr<cluster_context> make_context(session_home& home);
     void start();
     bool is_failing_over() const { return failover_->has_unfinished_work(); }
@@ -73,7 +75,8 @@ public:
     /// Applies a reload. The caller passes the settings to the workers, so that each worker updates
     /// its process-wide and its cluster context in one step.
     void reconfigure(settings_ptr settings, login_rules_ptr login);
-    /// The caller publishes the TLS contexts to the workers.
+    /// Passes new TLS contexts to the background connections. The caller passes them to the
+    /// workers.
     void use_tls(const runtime::tls_contexts& tls);
     /// Closes all present server connections as soon as they are idle. Any thread.
     void renew_connections();
@@ -93,7 +96,7 @@ public:
     /// no watchdog.
     runtime::awaitable<ha::outcome> decide_here(ha::proposal wanted);
 
-    // For administrators: cluster_administration.cpp and cluster_reports.cpp.
+    // The administrative operations, defined in cluster_administration.cpp and cluster_reports.cpp.
     const ha::cluster_view_ptr& view() const override { return view_; }
     cluster_details details() const override;
     runtime::awaitable<std::optional<census>> list_sessions() override;
@@ -140,13 +143,14 @@ private:
     void open_spare_connections();
     void recall_idle();  // makes the workers return their idle connections to the shared pool
     std::size_t recall_slots(slot_recall wanted, const std::function<void()>& done);
-    void leave_database(const std::string& database);  // closes the connections to it
+    void leave_database(const std::string& database);  // closes the connections to that database
 
     runtime::awaitable<std::optional<census>> collect_from_workers(census_scope scope);
     runtime::awaitable<> log_full_pool(pool_load full);
     runtime::awaitable<ha::outcome> drain(int node);
     ha::outcome refuses_removal(const std::vector<int>& nodes) const;
     runtime::awaitable<> detach_for_all(int node);  // on all watchdog nodes
+    /// Carries out an administrator's request, through the watchdog leader if there is a watchdog.
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
     runtime::awaitable<> settle();  // waits until all node states are known and no failover runs
     runtime::awaitable<> wait_for_startup_probes();

@@ -38,7 +38,7 @@ constexpr std::chrono::milliseconds termination_timeout{2'000};
 /// An error message names at most this many sessions.
 constexpr std::size_t named_blocker_count_max = 100;
 
-/// Refuses the promotion if one of its sessions is blocking.
+/// Refuses the promotion if a session in `result.bound` blocks the switchover.
 void refuse_for_blockers(promotion_result& result)
 {
     auto blockers = result.bound.sessions;
@@ -59,7 +59,7 @@ awaitable<ha::outcome> cluster::drain(int node)
     const auto until = clock::now() + settings_->recovery_timeout;
     runtime::timer pause{process_.control.get_executor()};
     for (;;) {
-        pool_.drop_node(node);  // connections released since the last pass
+        pool_.drop_node(node);  // closes the connections released since the last pass
         if (pool_.link_count(node) == 0) co_return std::nullopt;
         on_each_context([node](cluster_context& context) {
             context.evict_idle_sessions(node, node_wait::connections);
@@ -204,7 +204,7 @@ awaitable<bool> cluster::wait_until_unused(std::string database, std::function<b
     runtime::timer poll{process_.control.get_executor()};
     for (;;) {
         if (!paused_ || !paused_->contains(database) || !is_wanted()) co_return false;
-        // Closes the connections released since the last pass.
+        // Closes the server connections that have become idle since the last pass.
         pool_.drop_parked(database);
         on_each_context([database](cluster_context& context) {
             context.idle.drop_if([&database](const server_link& link) {
@@ -265,7 +265,8 @@ awaitable<> cluster::settle()
     }
 }
 
-/// Just after startup, waits until the primary is known, and that the standbys are on its timeline.
+/// Just after startup, waits until the primary is known and the standbys are verified to be on its
+/// timeline.
 awaitable<> cluster::wait_for_startup_probes()
 {
     const auto until = evidence().started + settling_limit;
@@ -305,13 +306,15 @@ awaitable<ha::outcome> cluster::recover(int node)
     co_return co_await recovery_->recover(view_, settings_, node);
 }
 
-/// Chooses the candidate, and finds the blocking sessions. Does not pause any client.
+/// Chooses the standby to promote, and finds the sessions that would block the switchover. Does not
+/// pause any client.
 awaitable<promotion_result> cluster::check_promotion(promotion_request request, bound_query query)
 {
     const auto preview = failover_->preview(request.node.value_or(-1));
     promotion_result result{.old_primary = query.node,
                             .candidate = request.node.value_or(preview.node)};
-    // Unless the preview is final, the failover state machine decides later, on fresh probes.
+    // Whether a refusal predicted by `preview` is final. Otherwise the failover state machine
+    // decides later, on fresh probes.
     const bool is_final = request.is_dry_run || !request.node ||
                           (request.is_switchover_only && !preview.is_switchover);
     if (request.node == view_->primary) {  // the node was promoted while this request waited
@@ -326,7 +329,8 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
 
     const bool waits = request.is_graceful && !request.is_dry_run && !preview.refused;
     const auto timeout = waits ? query.limit : blocker_timeout;
-    // A transaction that outlasts query.limit becomes blocking.
+    // Observe for longer than query.limit, because a transaction blocks the switchover only at that
+    // age.
     const auto limit =
         request.is_dry_run || preview.refused ? blocker_timeout : query.limit + blocker_timeout;
     const auto begun = clock::now();
@@ -346,7 +350,8 @@ awaitable<promotion_result> cluster::promote(promotion_request request)
 {
     if (request.is_switchover_only || request.is_dry_run) {
         co_await wait_for_startup_probes();
-        // The administrator may just have removed the cause of a refusal.
+        // Probe again before refusing: the administrator may just have removed the cause of a
+        // refusal.
         if (failover_->preview(request.node.value_or(-1)).refused) co_await repeat_probes();
     }
     co_await settle();
@@ -381,7 +386,7 @@ awaitable<promotion_result> cluster::promote(promotion_request request)
     if (result.refused && process_.watchdog)
         result.refused = ha::not_promotable(result.refused->detail);
     result.bound.sessions = *terminated;
-    co_await wait_for_listeners();  // until then the sessions have no primary
+    co_await wait_for_listeners();  // sessions have no primary until LISTEN connections have moved
     co_return result;
 }
 
@@ -389,7 +394,7 @@ awaitable<promotion_result> cluster::promote(promotion_request request)
 /// or an empty string. New transactions are already held back.
 awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseconds limit)
 {
-    co_await wait_for_listeners();  // an earlier switchover may still be moving them
+    co_await wait_for_listeners();  // an earlier switchover may still be moving LISTEN connections
     auto failure = co_await switchover_->wait_until_left(node, limit);
     if (failure.empty()) co_await drain_listeners();
     co_return failure;

@@ -1,5 +1,5 @@
-// Moves the listening connections in a switchover, between the last write on the old primary and
-// the first on the new one.
+// Moves the LISTEN connections in a switchover, between the last write on the old primary and the
+// first on the new one.
 
 #include "core/cluster/cluster.hpp"
 #include "core/notify/notification_hub.hpp"
@@ -10,11 +10,12 @@ namespace pgtorii::core {
 
 using runtime::awaitable;
 
-/// Returns when the listening connections have read all that was committed on the old primary.
+/// Returns when the LISTEN connections have read all notifications that were committed on the old
+/// primary.
 awaitable<> cluster::drain_listeners()
 {
-    // Other watchdog nodes would not hold their writers back, so listeners could miss notifications
-    // unawares. Without a drain they are disconnected instead.
+    // Not with a watchdog: its other nodes would not hold their writers back, so listening clients
+    // could silently miss notifications. Those clients are disconnected instead.
     if (process_.watchdog || !notifications_->is_in_use()) co_return;
     if (view_->primary >= 0 || listener_move_ == listener_move::running) co_return;
     listener_move_ = listener_move::due;

@@ -39,7 +39,7 @@ struct cluster_details {
 struct promotion_request {
     std::optional<int> node{};  ///< If unset, the best standby is chosen.
     bool is_graceful = false;   ///< Open transactions get recovery_timeout instead of ten seconds.
-    bool terminates = false;    ///< Ends the sessions that block a switchover.
+    bool terminates = false;    ///< Terminates the sessions that block a switchover.
     bool is_dry_run = false;
     bool is_switchover_only = false;  ///< Refuses a promotion that could lose commits.
 };
@@ -77,7 +77,7 @@ public:
     virtual std::vector<pool_load> pool_loads() const = 0;
     /// Returns null if memory_cache_enabled is off.
     virtual query_cache* cache() const = 0;
-    /// The pinned sessions, oldest first.
+    /// The sessions that are pinned to a server connection, oldest first.
     virtual std::vector<pin_board::pin> pins() const = 0;
     /// Health check statistics, indexed by node id. The last nodes may be missing.
     virtual std::vector<ha::check_statistics> check_statistics() const = 0;

@@ -13,8 +13,8 @@ using runtime::awaitable;
 
 namespace {
 
-/// How long a removal waits for open transactions. A cluster-wide reload waits five seconds for
-/// each node.
+/// How long a removal waits for open transactions. It is less than the five seconds that a
+/// cluster-wide reload waits for each watchdog node.
 constexpr std::chrono::seconds removal_limit{3};
 constexpr std::chrono::milliseconds removal_poll_period{10};
 
@@ -22,11 +22,12 @@ constexpr std::chrono::milliseconds removal_poll_period{10};
 
 bool cluster::has_connections(int node)
 {
-    pool_.drop_node(node);  // connections released since the last pass
+    pool_.drop_node(node);  // closes the connections released since the last call
     return pool_.link_count(node) > 0;
 }
 
-/// A new node does not inherit the counts of a removed one with the same ID.
+/// Resets a node's statistics, so that a new node does not inherit the counts of a removed one with
+/// the same ID.
 void cluster::clear_statistics(int node)
 {
     status_.counters.clear(node);
@@ -94,7 +95,7 @@ awaitable<ha::outcome> cluster::drain_removed_nodes(const config::settings& next
         const auto [stopped] = co_await pause.async_wait(runtime::tuple_token);
         if (stopped) co_return ha::refusal{.message = "pgtorii is shutting down"};
     }
-    // A failover may have begun meanwhile.
+    // Check again, because a failover may have begun meanwhile.
     if (auto refused = refuses_removal(removed)) co_return refused;
     remove();
     co_return std::nullopt;

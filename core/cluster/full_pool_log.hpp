@@ -14,7 +14,7 @@ namespace pgtorii::core {
 /// Decides when a full pool is logged, and formats the entry. No I/O.
 class full_pool_log {
 public:
-    /// Shorter waits are normal where clients share connections.
+    /// The shortest wait that is logged. Shorter waits are normal where clients share connections.
     static constexpr std::chrono::seconds wait_min{1};
     /// Each limit is logged at most once in this time.
     static constexpr std::chrono::minutes interval{1};
@@ -35,7 +35,7 @@ public:
     static entry describe(const pool_load& full, std::span<const session_facts> sessions);
 
 private:
-    std::map<std::string, clock::time_point> logged_at_;  // by limit
+    std::map<std::string, clock::time_point> logged_at_;  // by the name of the reached limit
 };
 
 }  // namespace pgtorii::core

@@ -92,7 +92,8 @@ awaitable<> switchover_sessions::terminate(bound_query query, clock::duration ti
     }
 }
 
-/// Does not ask `unresponsive_nodes` again.
+/// Lists the sessions of all watchdog nodes that cannot leave the primary. Does not ask
+/// `unresponsive_nodes` again.
 awaitable<bound_list> switchover_sessions::list(bound_query query,
                                                 std::vector<int> unresponsive_nodes)
 {
@@ -112,7 +113,8 @@ awaitable<bound_list> switchover_sessions::list(bound_query query,
     co_return all;
 }
 
-/// Each worker receives the present view before it is asked for its sessions.
+/// Lists this process's sessions that cannot leave the primary, and terminates those that `query`
+/// selects. Each worker receives the present state of the servers before it is asked.
 awaitable<switchover_sessions::session_list> switchover_sessions::list_local(bound_query query,
                                                                              std::size_t count_max)
 {

@@ -35,7 +35,7 @@ std::optional<std::string_view> take_column(std::span<const std::byte>& row)
 }
 
 /// Returns true if no other primary, or restart of one, can have assigned transaction IDs between
-/// the two runs.
+/// `before` and `now`, two periods of a primary's uptime.
 bool follows_directly(const primary_run& before, const primary_run& now)
 {
     if (now.number != before.number + 1) return false;

@@ -52,7 +52,7 @@ struct primary_run {
                recovery_end == other.recovery_end;
     }
 
-    /// Returns a query for one value. It fails on a standby.
+    /// Returns the query whose single value read() parses. It fails on a standby.
     static const std::string& sql();
     static std::optional<primary_run> read(std::string_view value);
 };
@@ -73,7 +73,7 @@ struct xid_report {
     bool has_unlogged_tables = true;
     bool waits_for_apply = false;  ///< synchronous_commit is remote_apply.
 
-    /// Returns a query for one value.
+    /// Returns the query whose single value read() parses.
     static std::string sql(std::uint64_t xid);
     static xid_report read(std::string_view value);
 };

@@ -7,8 +7,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns true if the statement cannot end its transaction, and the query for a commit mark can
-/// follow it.
+/// Returns true if the statement cannot end its transaction, and the query that writes the
+/// transaction's ID to WAL (commit_mark) can follow it.
 bool stays_in_transaction(routing::statement_kind kind)
 {
     using enum routing::statement_kind;
@@ -38,7 +38,8 @@ bool stays_in_transaction(routing::statement_kind kind)
 
 void commit_tracker::begin_request()
 {
-    // The last request may have ended its transaction and begun another.
+    // Forget the transaction ID if the last request may have ended its transaction and begun
+    // another.
     if (!request_.is_provable || request_.commits) mark_ = {};
     request_ = {};
 }
@@ -88,7 +89,8 @@ commit_tracker::step commit_tracker::before_sync(bool commits)
 {
     if (!request_.is_provable || request_.commits || !may_have_xid_) return step::none;
     request_.commits = commits;
-    // Sent with the first write of a transaction block, the commit mark costs no round trip.
+    // Sent with the first write of a transaction block, the query that writes the transaction's ID
+    // to WAL (commit_mark) costs no round trip.
     return commits || (request_.writes_rows && mark_.xid == 0) ? request_mark() : step::none;
 }
 

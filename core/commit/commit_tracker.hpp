@@ -16,7 +16,8 @@ namespace pgtorii::core {
 /// arrived before the committing message left. Where needed, that message is withheld until then.
 class commit_tracker {
 public:
-    /// The action that must precede the next message.
+    /// What to do before the next message: nothing, send the query for the commit mark, or send it
+    /// and withhold that message until its result arrives.
     enum class step : std::uint8_t { none, mark, mark_and_withhold };
 
     /// Call it when a request arrives outside a transaction. `is_enabled` applies until the next
@@ -45,13 +46,14 @@ public:
     /// transaction block.
     step before_sync(bool commits);
 
-    /// Handles the result of the query that writes the commit mark; nullopt means that it failed or
-    /// was skipped. No message is withheld afterwards.
+    /// Handles the result of the query that writes the transaction's ID to WAL; nullopt means that
+    /// it failed or was skipped. No message is withheld afterwards.
     void on_mark(std::optional<commit_mark> mark);
     bool awaits_mark() const { return request_.awaits_mark; }
 
-    /// Judges a lost request that may have committed. Returns nullopt if the primary must be asked.
-    /// `lacks_sync` means that an extended request was not complete.
+    /// Returns the outcome of a request that may have committed before its connection was lost.
+    /// Returns nullopt if the primary must be asked. `lacks_sync` means that an extended request
+    /// was not complete.
     std::optional<commit_finding> judge_loss(bool lacks_sync) const;
     const commit_mark& mark() const { return mark_; }
     const side_effects& effects() const { return effects_; }
@@ -65,7 +67,7 @@ private:
         bool has_results = false;  // results cannot be reconstructed after a connection loss
         bool writes_rows = false;
         bool commits = false;
-        bool awaits_mark = false;  // a committing message is withheld meanwhile
+        bool awaits_mark = false;  // commit_mark::sql is unanswered; a commit is withheld meanwhile
     };
 
     step request_mark();

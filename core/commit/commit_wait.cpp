@@ -40,8 +40,8 @@ commit_wait::action commit_wait::on(const reply& next)
         was_cancel_used_ = next.type == 'E' && next.text == "57014";
     }
     is_holding_ = true;
-    // The barrier is a commit of its own. It can run only outside a transaction, or in the empty
-    // one after COMMIT AND CHAIN.
+    // Held replies wait for a barrier: an extra commit that the synchronous standbys must confirm.
+    // It can run only outside a transaction, or in the empty one after COMMIT AND CHAIN.
     const bool allows_barrier = next.can_wait && next.type != 'G' &&
                                 (next.type != 'Z' || next.text == "I" || ends_with_commit_);
     if (allows_barrier && !(sign_ == sign::slow && has_later_replies_)) return action::hold;
