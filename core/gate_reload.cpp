@@ -29,7 +29,8 @@ bool has_server_tls_changed(const config::settings& before, const config::settin
 
 }  // namespace
 
-/// Open connections keep the certificates that they began with.
+/// Puts a reloaded configuration into effect. Open connections keep the certificates that they
+/// began with.
 awaitable<ha::outcome> gate::install(settings_ptr settings, login_rules_ptr login,
                                      std::optional<runtime::tls_contexts> tls)
 {

@@ -19,9 +19,10 @@ namespace {
 
 constexpr std::chrono::milliseconds handover_check_period{250};
 constexpr std::chrono::milliseconds handover_poll_period{10};
-/// In a rolling restart, the only possible successor may just have been started.
+/// How long a stopping leader waits for a node that can take over. In a rolling restart, the only
+/// possible successor may just have been started.
 constexpr std::chrono::seconds successor_wait_limit{2};
-/// A younger transaction is expected to end within the grace period.
+/// A transaction younger than this is expected to end within the handover's grace_period.
 constexpr std::chrono::milliseconds short_transaction_age{100};
 /// How long terminated sessions get to send their error.
 constexpr std::chrono::milliseconds termination_wait_limit{200};
@@ -152,10 +153,10 @@ awaitable<ha::outcome> leader_handover::hand_over()
     const auto why =
         is_impaired_ ? "its logins fail" : handover_reason(process_.gate.availability());
     log_handover(fmt::format("this watchdog node hands over the leadership: {}", why));
-    co_await pause();  // the response to the command may need the virtual IP
+    co_await pause();  // the reply to the handover command may need the virtual IP
     const bool is_local = has_virtual_ip();
     const auto settings = process_.gate.settings();
-    // Commands may move an address that is translated before it reaches this host.
+    // Behind NAT, the virtual IP is not a local address, so any session may be using it.
     if (is_local)
         co_await wait_for_transactions(address_);
     else if (!settings->delegate_ip.empty() || !settings->wd_escalation_command.empty())
@@ -232,8 +233,8 @@ awaitable<std::size_t> leader_handover::signal_clients(std::uint32_t events)
     });
 }
 
-/// If the address has moved without a handover, its sessions would keep their locks until TCP
-/// keepalive ends them.
+/// Ends the sessions of a virtual IP that has moved without a handover. They would keep their locks
+/// until TCP keepalive ends them.
 awaitable<> leader_handover::end_stranded_sessions()
 {
     if (process_.watchdog.can_decide()) had_virtual_ip_ = had_virtual_ip_ || has_virtual_ip();

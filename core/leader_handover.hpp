@@ -22,11 +22,12 @@ namespace pgtorii::core {
 /// and only then releases it.
 class leader_handover {
 public:
-    /// Runs on the session's worker.
+    /// A predicate that is called on the session's worker thread.
     using session_test = std::function<bool(hosted_session&)>;
 
     /// The parts of the process that a handover uses. They outlive it.
     struct process_parts {
+        /// The pgtorii process.
         const operations& gate;
         ha::watchdog& watchdog;
         const std::vector<listening_socket>& listeners;
@@ -36,7 +37,7 @@ public:
         std::function<runtime::awaitable<std::size_t>(session_test)> count_sessions;
     };
 
-    /// The time for the last short transactions, while new connections are held.
+    /// How long the last transactions at the virtual IP may take, while new connections wait.
     static constexpr std::chrono::milliseconds grace_period{300};
 
     leader_handover(runtime::executor home, process_parts process);

@@ -20,7 +20,8 @@ bool is_same_file(const fs::path& one, const fs::path& other)
     return one == other || fs::equivalent(one, other, failure);
 }
 
-/// Packages ship a file that trusts localhost, and leave it turned off.
+/// Returns true if pool_hba.conf has a method other than trust. Packages ship a file that trusts
+/// localhost, and leave it turned off.
 bool requires_authentication(const fs::path& hba_file)
 {
     const auto read = config::load_pool_hba(hba_file, true);

@@ -10,7 +10,7 @@ runtime::awaitable<> reload_and_answer(operations& process, std::function<void(h
 {
     const auto result = co_await process.reload();
     if (result.status == reload_status::applied) co_return done(std::nullopt);
-    // The connections of the watchdog may be unencrypted.
+    // last_reload() quotes no authentication file. The reply may cross the network unencrypted.
     auto text = process.last_reload().detail();
     if (result.status == reload_status::restart_required)
         text = fmt::format("{}: {}", ha::restart_required_mark, text);

@@ -30,7 +30,8 @@ std::string restart_reason(const std::string& name)
     return fmt::format("parameter \"{}\" cannot be changed without restarting the server", name);
 }
 
-/// The errors of an authentication file may quote it, which read-only REST clients must not see.
+/// Returns the first error of an authentication file without its text. That may quote the file,
+/// which read-only REST clients must not see.
 std::optional<config::diagnostic> redacted_error(const login_rules_outcome& login)
 {
     for (const auto& each : login.diagnostics) {
@@ -56,8 +57,9 @@ void check_new_patroni_urls(config::config_file& fresh, const config::settings& 
     }
 }
 
-/// A reload runs the new command, so that it can replace one that fails. If the files have errors,
-/// it runs the current one, which may correct them.
+/// Returns the secret_refresh_command that a reload runs. That is the new one, so that it can
+/// replace one that fails. If the files have errors, it runs the current one, which may correct
+/// them.
 std::string next_refresh_command(const config::config_file& applied,
                                  const config::settings& running)
 {

@@ -21,7 +21,7 @@ using runtime::awaitable;
 
 namespace {
 
-/// Changed files must stay the same for this long.
+/// Changed files must stay the same for this long before they are loaded.
 constexpr std::chrono::seconds secret_settle_time{1};
 
 constexpr std::chrono::seconds refresh_command_limit{30};

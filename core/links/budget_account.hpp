@@ -81,7 +81,8 @@ struct budget_limit {
     alignas(64) std::atomic<bool> is_contended{false};
     alignas(64) std::size_t count_max = 0;
     std::size_t slot_count = 0;
-    std::size_t connection_count = 0;  ///< Counted by node, so zero in the primary's budget.
+    /// Zero in primary_budget, because connections are counted under their node's ID.
+    std::size_t connection_count = 0;
     std::vector<std::size_t> slots_by_worker;
     /// The queues of authenticated and of unauthenticated clients that wait for this limit.
     std::array<slot_queue::set<&slot_queue::in_limit, slot_queue::older>, 2> blocked;

@@ -23,11 +23,13 @@ public:
         baseline_ = result->baseline;
         loses_reported_rows_ = !result->has_shared_counters;
         if (loses_reported_rows_) {
-            // Reports are at least 500 ms apart. The margin is for the next request's duration.
+            // A backend's statistics reports are at least 500 ms apart. The margin is for the next
+            // request's duration.
             if (result->has_reported) next_report_at_ = read_at_ + std::chrono::milliseconds{400};
             expires_at_ = std::max(now, next_report_at_);
         } else {
-            // Pending counters are reported once a second, and then mix with those of others.
+            // Pending counters are reported once a second, and then mix with those of other
+            // backends.
             expires_at_ = now + std::chrono::seconds{1};
         }
         read_at_ = now;

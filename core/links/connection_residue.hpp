@@ -19,12 +19,13 @@ enum class residue : std::uint8_t {
     broken,         ///< An exchange has failed, or the recorded state is wrong.
     lost,           ///< Nothing more can be sent or received.
     unfinished_login,
-    closing,            ///< The server expects no further message, not even Terminate.
-    late_cancel,        ///< The server has a cancel request, and may act on it at any time.
-    permanent_state,    ///< State that outlives DISCARD ALL, such as dblink connections.
-    read_transaction,   ///< A standby has joined the session's transaction.
-    unknown_state,      ///< Untracked state is possible, until a session state check.
-    pinning_state,      ///< Possible state since the last state check. It pins the session.
+    closing,           ///< The server expects no further message, not even Terminate.
+    late_cancel,       ///< The server has a cancel request, and may act on it at any time.
+    permanent_state,   ///< State that outlives DISCARD ALL, such as dblink connections.
+    read_transaction,  ///< A standby has joined the session's transaction.
+    unknown_state,     ///< Untracked state is possible, until a session state check.
+    /// State that ties the session to this connection until the next state check.
+    pinning_state,
     names_by_code,      ///< User code may have defined custom settings.
     names_by_triggers,  ///< Triggers unknown to the catalog cache may have defined some.
     hidden_settings,    ///< Custom settings whose names a state check cannot guess.

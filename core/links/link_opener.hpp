@@ -48,14 +48,14 @@ public:
     const opening& outcome() const { return outcome_; }
 
 private:
-    // Defaults: link_opener_defaults.cpp
+    // Logging in with the pool's role and default settings: link_opener_defaults.cpp
     void begin_attempts();
     bool must_log_in_again();
     bool evaluate_login();
     bool close_for_next_attempt();
     void note_settings();
 
-    // Passwords: link_opener_passwords.cpp
+    // Retrying with another password: link_opener_passwords.cpp
     struct command_login;
     void reconnect();
     bool is_password_rejected() const;
@@ -79,7 +79,7 @@ private:
     bool relays_challenges_;  // the client may answer the server's challenges
     credential::server_secrets secrets_;
     std::shared_ptr<command_login> command_;  // null without server_password_command
-    std::optional<server_dial> dial_;         // never empty
+    std::optional<server_dial> dial_;         // connects the socket; never empty
     // Created after connecting, since channel binding needs TLS.
     std::optional<link_login> login_;
     std::optional<awaited_keys> scram_keys_;  // set while SCRAM keys are being derived

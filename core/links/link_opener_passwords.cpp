@@ -35,7 +35,8 @@ bool link_opener::is_password_rejected() const
            !link_.is_authenticated;
 }
 
-/// pool_passwd may have changed before the server has, or before a standby has replayed the change.
+/// Reconnects with the old password if the new one was rejected. pool_passwd may have changed
+/// before the server has, or before a standby has replayed the change.
 bool link_opener::retry_with_previous_password()
 {
     if (!secrets_.previous || !is_password_rejected()) return false;

@@ -9,6 +9,7 @@
 
 namespace pgtorii::core {
 
+/// Wakes the sessions whose wait for a pool slot has ended, and asks workers for their idle slots.
 /// `worker` is the calling worker, or negative for another thread. The caller holds the mutex.
 void link_pool::apply_effects(int worker)
 {
@@ -35,7 +36,7 @@ void link_pool::apply_effects(int worker)
 
 void link_pool::set_limits(const slot_limits& limits)
 {
-    link_list closed;  // destroyed after the guard
+    link_list closed;  // these connections close after the mutex is unlocked
     const std::lock_guard guard{mutex_};
     budget_.set_limits(limits);
     evict_surplus(closed);
@@ -194,7 +195,7 @@ void link_pool::evict_surplus(link_list& closed)
 
 std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, int node)
 {
-    link_list closed;  // destroyed after the guard, and before the new connection opens
+    link_list closed;  // closed after the unlock, and before the new connection opens
     const std::lock_guard guard{mutex_};
     budget_account* account = nullptr;
     if (home->family) {

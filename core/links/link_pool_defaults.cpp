@@ -44,8 +44,8 @@ std::shared_ptr<pool> link_pool::current_sibling(const std::shared_ptr<pool>& of
     return of->is_superseded() ? sibling(*of, of->family->current) : of;
 }
 
-/// Returns true if the defaults must outlast the connections, which end when the primary stops: a
-/// standby may not have replayed them. The caller holds the mutex.
+/// Returns true if a pool's default settings must be remembered beyond the connections, which end
+/// when the primary stops: a standby may not have replayed them. The caller holds the mutex.
 bool link_pool::has_recent_defaults(const pool_family& family, clock::time_point now) const
 {
     constexpr std::size_t pool_count_max = 1000;  // clients can make any number of pools
@@ -79,7 +79,8 @@ void link_pool::note_defaults(const std::shared_ptr<pool>& of, const login_defau
     if (family.current && (!is_primary || began < family.current_at)) return;
     if (is_primary) family.current_at = began;
     if (family.current == found) return;
-    // Also drop the cached startup parameters after a reload, which may have changed them.
+    // Drop the cached startup parameters, even if the server has only reloaded its configuration,
+    // which may have changed them.
     if (family.current) current_sibling(of)->welcome.reset();
     family.current = found;
     family.current_id = found->id();
@@ -128,7 +129,7 @@ void link_pool::doubt_defaults()
 
 bool link_pool::close_idle_for(const pool& of, int node, bool includes_own)
 {
-    std::unique_ptr<server_link> closed;  // destroyed after the guard
+    std::unique_ptr<server_link> closed;  // closes after the mutex is unlocked
     const std::lock_guard guard{mutex_};
     for (const auto& [name, each] : pools_) {
         if (each->user != of.user || (each.get() == &of && !includes_own)) continue;

@@ -41,7 +41,8 @@ slot_recall recall_of(const budget_limit& limit, int server)
 
 }  // namespace
 
-/// A node's own limit includes the reserve connections, which mostly go to the primary.
+/// Returns the number of pool slots of a server. Its entry in node_connection_limit_list includes
+/// the reserve connections, which mostly go to the primary.
 std::size_t pool_budget::limit_of_server(int server) const
 {
     auto listed = limit_in(limits_.node_limits, server == primary_budget ? primary_ : server);
@@ -161,7 +162,7 @@ clock::time_point pool_budget::queue_time_of(const slot_request& request) const
 {
     if (!request.is_unauthenticated) return request.since;
     return std::max(request.since, unauthenticated_queue_time_) +
-           clock::duration{1};  // yields on a tie
+           clock::duration{1};  // on a tie, an authenticated client goes first
 }
 
 /// A queue's requests determine its position in two sets, so it must leave them for each change.

@@ -30,7 +30,8 @@ struct slot_recall {
 /// they were one client: they cannot starve, and only one goes ahead of any other client.
 class pool_budget {
 public:
-    static constexpr std::size_t reserve_slot_count = 2;  ///< The number of reserve pool slots.
+    /// Pool slots beyond the limits, for brief work that must not wait.
+    static constexpr std::size_t reserve_slot_count = 2;
     /// A client on the worker that releases a connection may overtake clients that have waited at
     /// most this much longer.
     static constexpr std::chrono::milliseconds local_preference{5};
@@ -105,7 +106,8 @@ public:
     void expire_spares(clock::time_point now);
 
     // Reports.
-    /// Clients that have left from the middle of the queue may still be counted.
+    /// Returns how many clients are ahead in the queue. Those that have left from the middle of the
+    /// queue may still be counted.
     static std::size_t count_ahead_of(const slot_request& request);
     /// Returns the workers that hold the pool slots for which a queued request waits.
     static slot_recall recall_for(const slot_request& request);
@@ -125,12 +127,14 @@ private:
     clock::time_point queue_time_of(const slot_request& request) const;
     clock::time_point latest_eligible_arrival(const budget_account& owner, clock::time_point now);
     bool make_room_in_queue(const slot_request& request);
+    /// Takes a queue out of the sorted sets before a change. list() puts it back.
     void unlist(slot_queue& queue);
     void list(slot_queue& queue);
     void dequeue(slot_request& request);
     static void drop_user_claim(slot_queue& queue);
     void publish(const budget_account& owner);  // updates is_contended of its limits
     slot_queue* oldest_unblocked_queue(std::span<budget_limit* const> limits) const;
+    /// Grants the free pool slots of these limits to waiting clients.
     void serve(std::span<budget_limit* const> limits);
     void serve(const budget_account& owner);
 

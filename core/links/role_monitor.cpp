@@ -46,7 +46,7 @@ void role_monitor::on_view(const ha::cluster_view_ptr& view)
                              before->nodes[id].generation_min != view->nodes[id].generation_min;
     if (before->primary == view->primary && !is_replaced) return;
     reconnect_at_ = {};
-    // Only physical replication preserves OIDs.
+    // Forget the roles' OIDs for the new primary, unless physical replication has preserved them.
     if (!is_replaced &&
         settings_->backend_clustering_mode == config::clustering_mode::streaming_replication)
         return;
@@ -140,15 +140,15 @@ awaitable<bool> role_monitor::connect()
     close();
     // The health check reports a server that is unreachable.
     if (!is_reached) co_return false;
-    // The first failure may be that of a server that restarts.
+    // Log and pause only at the second failure: the first may be due to a server restart.
     const bool is_repeated = clock::now() < reconnect_at_ + 2 * settings_->role_check_period;
     reconnect_at_ = is_repeated ? clock::now() + failure_pause : clock::now();
     if (is_repeated) log_failure(opened->failure());
     co_return false;
 }
 
-/// A name that is invalid in the database's encoding fails the query. Bisection finds it, so that
-/// the other names are still checked.
+/// Queries the status of each role. A name that is invalid in the database's encoding fails the
+/// query. Bisection finds it, so that the other names are still checked.
 awaitable<> role_monitor::read(std::span<const role_login> logins, statuses& found)
 {
     std::vector<std::span<const role_login>> parts(1, logins);

@@ -36,8 +36,8 @@ public:
     void on_view(const ha::cluster_view_ptr& view);
     void reconfigure(settings_ptr settings);
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
-    /// Call it once for a pool, when a client has logged in. `oid` is that of the role, or zero if
-    /// it is unknown. Any thread.
+    /// Adds a pool to the periodic check. Call it once, when a client has logged in. `oid` is that
+    /// of the role, or zero if it is unknown. Any thread.
     void watch(std::weak_ptr<pool> owner, role_login login, std::uint32_t oid);
 
     void stop();

@@ -15,7 +15,8 @@ lockout::state lockout::note(const role_status& status, clock::time_point at)
     if (!needs_role_ && oid_ == 0) return state::none;
     if (!since_) since_ = at;
     if (is_same_role && at < *since_ + grace) return state::suspected;
-    // Later sessions have passed a new login. If the pool has a known role, they have that role.
+    // Start over for later sessions, which must pass a new login. They have the pool's role, if its
+    // OID is known.
     oid_ = login_oid_;
     since_.reset();
     return state::confirmed;

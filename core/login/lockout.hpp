@@ -25,7 +25,8 @@ struct role_status {
 /// Decides from successive checks whether the sessions of a role must end. Has no I/O.
 class lockout {
 public:
-    /// Lets a script revoke a privilege in one transaction and grant it in the next.
+    /// How long a lockout must last before sessions end. It lets a script revoke a privilege in one
+    /// transaction and grant it in the next.
     static constexpr std::chrono::milliseconds grace{500};
 
     enum class state : std::uint8_t {

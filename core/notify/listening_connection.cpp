@@ -20,7 +20,8 @@ namespace {
 
 /// The connection examines all of its state at each event, so one bit is enough.
 constexpr std::uint32_t listening_event = 1;
-/// Limits a drain, and a login with its first LISTEN. A switchover holds writers back for both.
+/// The timeout for reading the old primary's last notifications, and for a login with its first
+/// LISTEN. A switchover holds writers back for both.
 constexpr std::chrono::seconds listening_step_limit{5};
 constexpr std::chrono::seconds listening_query_limit{30};
 /// PostgreSQL's longest notification fills one page, which is at most 32 kB.

@@ -25,7 +25,8 @@ public:
     void publish(ha::cluster_view_ptr view);
     /// Prepares for a switchover. Call it when the last transaction on the old primary has ended.
     void drain();
-    /// Calls `done` on the hub's worker once no connection is draining or moving.
+    /// Calls `done` on the hub's worker once no connection is still reading from the old primary or
+    /// moving to the new one.
     void when_settled(std::function<void()> done);
 
 private:

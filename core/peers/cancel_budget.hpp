@@ -15,7 +15,8 @@ namespace pgtorii::core {
 class cancel_budget {
 public:
     static constexpr int address_burst = 250;
-    static constexpr int reserved_burst = 5;  ///< Replaces address_burst in the upper half.
+    /// Replaces address_burst once half of total_burst is used.
+    static constexpr int reserved_burst = 5;
     static constexpr std::chrono::milliseconds address_interval{100};
     static constexpr int total_burst = 2000;
     static constexpr std::chrono::milliseconds total_interval{5};

@@ -44,7 +44,7 @@ public:
     cancel_forwarder(runtime::task_group& tasks, ha::peer_queries* watchdog, int own_node);
 
     void configure(std::shared_ptr<const config::settings> settings, runtime::tls_context_ptr tls);
-    /// Any thread.
+    /// Starts the search for the instance that has the session. Any thread may call it.
     void forward(request what);
     /// The names in peer_hosts whose last lookup has failed.
     std::vector<std::string> unresolved_names() const;

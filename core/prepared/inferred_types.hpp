@@ -36,7 +36,7 @@ public:
     /// connection.
     bool are_required() const { return are_required_ && are_known(); }
     std::span<const std::uint32_t> oids() const { return oids_; }
-    /// Zero if the types are not known.
+    /// Returns the hash of the parameter types, or zero if the types are not known.
     std::uint64_t hash() const { return hash_; }
     /// Returns the hash of the types if another connection must declare them, and otherwise zero.
     std::uint64_t replayed_hash() const { return are_required_ ? hash_ : 0; }

@@ -7,7 +7,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// The journal is compacted only if at least this many entries are answered.
+/// The undo journal of Bind and Close messages is compacted only if at least this many entries are
+/// answered.
 constexpr std::size_t compaction_threshold = 1024;
 
 }  // namespace

@@ -115,6 +115,7 @@ private:
         char type = 0;
         std::string name;
         portal previous;
+        /// The message's sequence number among those of its type.
         std::uint32_t number = 0;
     };
     void undo_last();

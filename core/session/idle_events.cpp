@@ -33,7 +33,7 @@ bool read_idle_connection(internal_query_access session, server_link& link)
 bool handle_idle_connection_loss(connection_access session, server_link& link)
 {
     auto& work = session.work();
-    // The view may have no primary now, or another one.
+    // The primary may have changed or be down, so the node with the session's state counts too.
     const bool is_main =
         &link == session.lease().main_connection() || link.node() == session.pinning().state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {

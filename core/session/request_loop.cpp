@@ -112,7 +112,7 @@ task<bool> serve_request(session_state& session, unit request)
             route_deferred(session, request, route);
     }
 
-    // Or check out a connection.
+    // If the request is still unanswered, check out a server connection.
     server_link* link = nullptr;
     if (result.is_pending())
         result.take(check_pinned_node(client, session.lease, session.pinning, route));
@@ -168,8 +168,9 @@ task<bool> serve_request(session_state& session, unit request)
     co_return finish_request(client, session.transaction, *session.work, result);
 }
 
-/// Serves the requests that were sent ahead, and those that join them meanwhile. They have passed
-/// the stages up to `send`. Returns false if the session is over.
+/// Serves the pipelined requests that were sent before their predecessor was answered, and those
+/// that join them meanwhile. They have passed the stages up to `send`. Returns false if the session
+/// is over.
 task<bool> serve_pipeline(session_state& session)
 {
     auto& client = session.client;
@@ -311,7 +312,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
         review_listener_pin(session);
         if (!client.is_over() && is_state_check_due(session)) return check_state(session);
     }
-    // The result of the state check was prefetched with the check for catalog changes.
+    // Run the session state check at once if its result was prefetched with the check for catalog
+    // changes.
     if (session.effects.may_have_unknown_state() && !session.work->own.prefetched.empty() &&
         !client.is_over() && !session.effects.ddl_series.is_under_way() &&
         is_state_check_due(session)) [[unlikely]]

@@ -11,7 +11,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// In transaction pooling, the state check after a transaction may still end a pin.
+/// Returns true if session state will keep the session on its server. In transaction pooling, the
+/// state check after a transaction may still end a pin.
 bool has_lasting_state(report_access session, const session_facts& facts)
 {
     const auto& pins = session.pinning();

@@ -11,13 +11,14 @@ namespace {
 
 using routing::statement_kind;
 
-/// A connection with more names is marked as usable by only one session.
+/// A connection with more custom settings than this is marked as usable by only one session.
 constexpr std::size_t name_count_max = 100;
 
-/// Stands for all local names that only a server can compute, whichever session has set them.
+/// Stands for all transaction-local settings whose names only a server can compute, whichever
+/// session has set them.
 constexpr std::string_view computed_locally = "*";
 
-/// PostgreSQL rejects names with other characters.
+/// Returns true if the name has only characters that PostgreSQL accepts in a setting's name.
 bool is_plain(std::string_view name)
 {
     return std::ranges::all_of(name, [](char c) {

@@ -10,7 +10,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// The parts that a SET names. The others are empty.
+/// The parts of DateStyle that a SET names. The others are empty.
 struct date_style {
     std::string output;
     std::string order;

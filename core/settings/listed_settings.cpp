@@ -15,8 +15,8 @@ bool has_custom_name(const session_settings::setting& setting)
     return setting.name.find('.') != std::string::npos;
 }
 
-/// Leaves out the values of custom settings, which often differ for each request. Only those of a
-/// loaded library are listed.
+/// Hashes a session's recorded settings. Leaves out the values of custom settings, which often
+/// differ for each request. pg_settings lists only those of a loaded library.
 std::uint64_t hash_of_recorded(const session_settings::link_settings_ptr& recorded)
 {
     std::uint64_t hash = 0;

@@ -24,10 +24,12 @@ public:
     };
     /// Returns what the next check should read for a session with these recorded settings.
     source source_for(const session_settings::link_settings_ptr& recorded) const;
-    /// `values` are the bodies of the rows of SHOW ALL, read together with `list`.
+    /// Stores `list`, the changed settings according to pg_settings. `values` are the bodies of the
+    /// rows of SHOW ALL, read together with `list`.
     void remember(const session_settings::link_settings_ptr& recorded,
                   std::span<const std::string> values, std::string_view list);
-    /// Returns the list if the values are unchanged. Otherwise forgets it and returns nullopt.
+    /// Returns the remembered list of changed settings if the rows of SHOW ALL are unchanged.
+    /// Otherwise forgets it and returns nullopt.
     std::optional<std::string> confirm(const session_settings::link_settings_ptr& recorded,
                                        std::span<const std::string> values);
     /// Records a statement that may well change a setting, so the next check reads the view.

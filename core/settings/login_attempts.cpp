@@ -16,8 +16,8 @@ login_attempts::login_attempts(request options, clock::time_point now)
     // Try again to read defaults that were denied, since the privileges may have been granted.
     if (!known_.defaults && known_.seen_at < now - std::chrono::minutes{1}) known_ = {};
     plan(now);
-    // The servers behind a reader endpoint have different load times. Listing the values at once
-    // saves a second login.
+    // The servers behind a reader endpoint have loaded their configuration at different times,
+    // which looks like a reload. Listing all defaults at once saves a second login.
     must_list_values_ |= !is_restoring() && known_.reloaded_at > now - std::chrono::minutes{1};
 }
 
@@ -64,7 +64,7 @@ login_attempts::verdict login_attempts::on_ready(clock::time_point now,
 {
     auto& history = request_.history;
     if (!query_.is_answered()) {
-        // Recovery may cancel any query.
+        // Retry a few times, because a recovery conflict may cancel any query.
         if (!query_.is_denied() && found() && !is_last_ && count_ < 3) return repeat(now);
         if (query_.is_denied()) history.note_login(request_.node, {}, query_.last_method(), began_);
         known_.defaults.reset();

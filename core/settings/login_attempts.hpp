@@ -66,10 +66,10 @@ private:
     restoration plan_;
     login_query query_{login_query::method::none, false};
     clock::time_point began_;
-    unsigned count_ = 0;     // of repeated attempts
-    bool must_list_values_;  // the query must list all values, because `known_` is missing or out
-                             // of date
-    bool is_last_ = false;   // the login cannot be repeated
+    unsigned count_ = 0;  // the number of repeated attempts
+    // The query must list all defaults, because `known_` is missing or out of date.
+    bool must_list_values_;
+    bool is_last_ = false;  // the login cannot be repeated
 };
 
 }  // namespace pgtorii::core

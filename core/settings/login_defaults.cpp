@@ -36,7 +36,8 @@ bool is_in_startup_message(std::string_view packet, const std::string& name)
            });
 }
 
-/// Returns nullopt for a custom setting, which would be undefined.
+/// Returns the value that a setting has without ALTER ROLE or ALTER DATABASE, or nullopt for a
+/// custom setting, which would be undefined.
 std::optional<std::string> value_without_default(const std::string& name,
                                                  const login_defaults& wanted,
                                                  const login_defaults& found)
@@ -49,7 +50,8 @@ std::optional<std::string> value_without_default(const std::string& name,
     return std::nullopt;
 }
 
-/// Source: PostgreSQL, protocol-message-formats, StartupMessage.
+/// Appends "-c name=value" with escapes. Source: PostgreSQL, protocol-message-formats,
+/// StartupMessage.
 void append_startup_option(std::string& options, std::string_view name, std::string_view value)
 {
     options.append("-c ").append(name).push_back('=');
@@ -60,7 +62,7 @@ void append_startup_option(std::string& options, std::string_view name, std::str
     options.push_back(' ');
 }
 
-/// The client's own options come later, so they override these.
+/// Adds `options` to a startup message, before the client's own, which therefore override them.
 std::string with_first_options(std::string_view packet, std::string options)
 {
     std::string made{packet};

@@ -19,7 +19,7 @@ struct login_defaults {
     /// The xmax of the query's snapshot. It shows which of two servers has newer defaults.
     std::uint64_t xmax = 0;
     std::string system;        ///< The system identifier, if the user may read it.
-    std::uint32_t role = 0;    ///< The OID.
+    std::uint32_t role = 0;    ///< The OID of the login role.
     std::string default_role;  ///< The OID of the "role" in `values`, if any.
     settings values;           ///< From ALTER ROLE and ALTER DATABASE.
     settings configured;       ///< From the configuration files, as far as they are known.

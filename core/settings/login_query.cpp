@@ -13,7 +13,8 @@ namespace pgtorii::core {
 
 namespace {
 
-// A row has a kind and two values. Settings come in hexadecimal, which no client encoding changes.
+// Each result row of these queries has a kind and two values. Settings come in hexadecimal, which
+// no client encoding changes.
 
 /// All statements see one snapshot. A standby would refuse a serializable transaction.
 constexpr std::string_view login_query_start =
@@ -27,7 +28,8 @@ constexpr std::string_view result_settings_sql =
     " current_setting('lc_monetary'), current_setting('lc_numeric'), current_setting('lc_time'),"
     " current_setting('default_text_search_config'))";
 
-/// Defaults come in ascending precedence. The statements after the row "role" may fail.
+/// Lists the defaults of the role and the database, in ascending precedence. The statements after
+/// the row "role" may fail.
 constexpr std::string_view default_values_sql =
     "; SELECT 'default', encode(convert_to(c, 'SQL_ASCII'), 'hex'), concat({1})"
     " FROM {0}, pg_db_role_setting, unnest(setconfig) AS c WHERE setdatabase IN (0, d.oid)"
@@ -41,7 +43,8 @@ constexpr std::string_view default_values_sql =
     " AS v(kind, value, is_wanted) WHERE is_wanted"
     "; SELECT 'system', system_identifier, '' FROM pg_control_system()";
 
-/// The row of the database also changes with its first login event trigger.
+/// Returns a subquery for the current database's OID and row version. That row also changes with
+/// the database's first login event trigger.
 std::string_view own_database_sql(login_query::method how)
 {
     return how == login_query::method::by_database

@@ -9,7 +9,8 @@
 
 namespace pgtorii::core {
 
-/// The result of analyze_request(). The details are in the session's unit_at_work.
+/// The result of analyze_request(). The details are in the state of the current request
+/// (`unit_at_work`).
 struct analyzed_request {
     enum class kind : std::uint8_t {
         query,       ///< A Query. unit_at_work::facts describes `sql`.
@@ -17,19 +18,20 @@ struct analyzed_request {
         /// One self-contained statement, as drivers send it: [Parse] Bind [Describe]
         /// Execute Sync with the unnamed portal. Its messages are in unit_at_work::items.
         single_statement,
-        /// Other extended messages. The router decodes them one by one, because their routes
-        /// decide where the segment ends.
+        /// Other extended messages. The router decodes them one by one, because their routes decide
+        /// where a segment (the part of a request for one node) ends.
         messages,
     };
     kind what;
     std::string_view sql{};  ///< Points into the client's input.
 };
 
-/// Analyzes a request, or the next segment of the current one. May be called again after a wait.
+/// Analyzes a request, or the next segment (the part for one node) of the current one. May be
+/// called again after a wait.
 analyzed_request analyze_request(analysis_access session, const unit& request);
-/// Analyzes a complete request that follows the current one into the empty `items`, `facts` and
-/// `way` of unit_at_work. Returns its text, or nullopt unless it is a Query or a single
-/// statement.
+/// Analyzes a complete pipelined request that follows the current one. The result goes to `items`,
+/// `facts` and `way` of session.work(), which must be empty. Returns its text, or nullopt unless it
+/// is a Query or a single statement.
 std::optional<std::string_view> analyze_ahead(analysis_access session, const unit& request);
 
 /// Parses SQL, or finds its cached analysis, and stores the result in the current request.

@@ -19,18 +19,19 @@ request_message decode_message_head(const client& client, const session_record& 
 bool is_for_command(const unit_at_work& work, const request_message& item);
 /// Saves the meaning of a statement name that this message may change, so that it can be restored.
 void save_statement_name(unit_at_work& work, const request_message& item);
-/// Applies a message of the segment to the names of statements and portals.
+/// Records the statement or portal that a Parse, Bind or Close creates or removes.
 void apply_message(unit_at_work& work, const request_message& item);
 /// Returns true if the message changes settings or statement names, on which later messages depend.
 bool changes_session_state(const session_record& record, const request_message& item);
-/// Returns true while such a message is unanswered. Messages that depend on it must wait, or the
-/// session might replay the wrong state.
+/// Returns true while a message that changes settings or statement names is unanswered. Messages
+/// that depend on it must wait, or the session might replay the wrong state.
 bool has_pending_state_change(unit_at_work& work, const server_link& link);
 /// Returns true if the message names a statement that has another name on server connections.
 bool is_renamed(const request_message& item);
 /// Returns the statement that the server needs before this message, or null if none is known.
 const prepared_statement* required_statement(const request_message& item);
-/// Returns that statement's name on the server: the client's own if a duplicate must be rejected.
+/// Returns the name of required_statement() on the server: the client's own if a duplicate must be
+/// rejected.
 const std::string& required_statement_name(const request_message& item);
 
 }  // namespace pgtorii::core

@@ -9,11 +9,13 @@
 
 namespace pgtorii::core {
 
-/// The analysis of a longer statement would keep the worker from its other clients too long.
+/// A longer statement is analyzed on a background thread, because it would keep the worker from its
+/// other clients too long.
 inline constexpr std::size_t inline_analysis_bytes_max = 256UL * 1024;
 
-/// Analyzes the long Query or Parse of a request on a side thread. The worker's fact cache knows
-/// the text as long as the result lives. If that is null, the worker analyzes the text itself.
+/// Analyzes the long Query or Parse of a request on a background thread. The worker's cache of
+/// analyses knows the text as long as the result lives. If that is null, the worker analyzes the
+/// text itself.
 runtime::task<std::shared_ptr<const routing::analyzed_text>>
 analyze_long_statement(client& client, std::size_t request_bytes);
 

@@ -21,7 +21,7 @@ inline bool names_prepared_statement(routing::statement_kind kind)
 /// Returns the statement that `name` means at this point of the request.
 prepared_ptr statement_named(const session_record& record, const unit_at_work& work,
                              std::string_view name);
-/// Returns the facts of the statement that an EXECUTE or DEALLOCATE names, or null.
+/// Returns the analysis of the statement that an EXECUTE or DEALLOCATE names, or null.
 routing::query_facts_ptr prepared_facts(const session_record& record,
                                         const routing::query_facts& facts);
 /// Returns true if the message runs or prepares SQL that names prepared statements.

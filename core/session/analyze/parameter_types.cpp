@@ -28,7 +28,7 @@ bool needs_internal_describe(const request_message& item, std::span<const std::b
     const auto next = protocol::whole_message(following);
     if (!next) return true;
     const auto& name = item.statement->name;
-    // This is how drivers run a statement once, so it must cost the server nothing more.
+    // Drivers run a one-off statement unnamed and with text parameters. Add no Describe to that.
     if (next->type == 'B') return !name.empty() || !binds_unnamed_with_text(next->body);
     if (next->type != 'D') return true;
     const auto described = protocol::read_describe(next->body);

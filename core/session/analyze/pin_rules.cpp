@@ -17,7 +17,7 @@ using routing::verdict;
 
 namespace {
 
-/// Returns true if the statement may remove the cause of a pin.
+/// Returns true if the statement may remove the state that pins the session to its connection.
 bool may_end_pin(const routing::statement_facts& facts)
 {
     using routing::setting_change;
@@ -145,7 +145,8 @@ void note_temporary(pinning_access session, const verdict& found)
     session.record().tracker.note_temporary_table();
 }
 
-/// DDL may add code to a temporary table, rename it, or define a view on it.
+/// Marks the temporary tables that DDL names as having unknown effects. DDL may add code to a
+/// temporary table, rename it, or define a view on it.
 void note_altered_tables(temporary_tables& tables, const routing::statement_facts& facts)
 {
     using routing::utility_kind;
@@ -243,7 +244,7 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
         if (found.leaves(verdict::settings | verdict::custom_settings)) {
             link.residue.add(residue::names_by_code);
             if (found.leaves(verdict::namespace_))
-                effects.note_private_plans();  // includes settings with unknown names
+                effects.note_private_plans();  // a setting with an unknown name may affect plans
             mark_unknown_state(session.lease(), effects, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
@@ -300,7 +301,8 @@ void note_temporary_ddl(session_record& record, const routing::query_facts& text
 void note_bound_settings(pinning_access session, server_link& link,
                          const prepared_statement& executed)
 {
-    // The text has no such names, so note_defined_settings() has already asked for a confirmation.
+    // These setting names come from Bind parameters. note_defined_settings() has already arranged
+    // to ask the server which of them were defined.
     for (const auto& name : executed.bound_names)
         link.unconfirmed_names.add(name, session.client().identity());
     const std::span<const routing::assignment> assignments = executed.bound_assignments;
@@ -314,7 +316,7 @@ bool review_transaction_effects(pinning_access session, server_link& link, char 
     auto& effects = session.effects();
     auto& progress = session.work().now;
     auto& catalog = session.client().catalog();
-    // The statement may have run newer code than the cached facts described.
+    // The statement may have run newer code than the catalog cache described.
     const auto [relied_on, used] = effects.catalog.take_dependency();
     // A deferred trigger runs after the transaction's own DDL.
     const bool precedes_own_ddl = routing::overlap(used, effects.catalog.changed_names());
@@ -345,7 +347,7 @@ bool review_transaction_effects(pinning_access session, server_link& link, char 
         (effects.commit_may_run_code() && !link.residue.has(residue::unknown_state)))
         note_unknown_state(session, link, doubt::no_facts);
     if (status == 'I') effects.end_transaction();
-    // A check could only confirm that the catalog has changed.
+    // After known DDL, a query for catalog changes would always find some, so assume the worst.
     if (has_ddl && status == 'I' && effects.catalog.take_unknown_change()) {
         effects.catalog.add_ddl(routing::ddl_scope::cluster, routing::all_names);
         session.record().temporary.forget();

@@ -12,12 +12,14 @@ namespace pgtorii::core {
 
 using pin_end = pinning::pin_end;
 
-/// Pins the session. Called when a statement is sent, since even a failed one may leave a lock.
+/// Makes the session keep its server connections between transactions. Called when a statement is
+/// sent, since even a failed one may leave a lock.
 void pin(pinning_access session, const char* reason, pin_end until = pin_end::discard,
          std::uint8_t state_kinds = pinning::anything);
 /// Returns what ends a pin for unknown code, according to pin_unknown_functions.
 pin_end pin_end_for_unknown_code(const client& client);
-/// Pins the session if the tracker has found that an unknown statement may have run.
+/// Pins the session to its connections if its routing::session_tracker has found that an unknown
+/// statement may have run.
 void pin_if_tracker_pinned(pinning_access session);
 /// Shows in SHOW POOL_PINS why the session's reads stay on the primary, for as long as they do.
 void show_read_pin(const client& client, const session_record& record, pinning& pinning);

@@ -15,7 +15,7 @@ namespace pgtorii::core {
 /// is empty if it uses no process ID.
 std::string text_with_process_ids(const session_record& record, const routing::query_facts& facts,
                                   const routing::statement_facts& statement, std::string_view sql);
-/// Adds the named sessions that are known to `arguments`, and asks for the others.
+/// Adds the named sessions that are known to `arguments`, and asks the workers for the others.
 void look_up_sessions(const client& client, unit_at_work& work,
                       const routing::process_id_uses& uses, process_arguments& arguments);
 void look_up_for_query(const client& client, const session_record& record, unit_at_work& work,

@@ -48,8 +48,8 @@ bool do_facts_apply(const session_record& record, const pending_effects& effects
     });
 }
 
-/// Returns the facts for a session with temporary objects, or null if the text may use an unknown
-/// one.
+/// Adapts the result of a catalog lookup to the session's temporary tables. Returns null if the
+/// query may use a temporary object with unknown effects.
 std::unique_ptr<routing::catalog_facts> with_temporary(const temporary_tables& tables,
                                                        const routing::catalog_facts& facts)
 {
@@ -72,7 +72,8 @@ std::unique_ptr<routing::catalog_facts> with_temporary(const temporary_tables& t
     return copy;
 }
 
-/// Only the query cache gains from facts about the tables of VACUUM and ANALYZE.
+/// Returns true if a catalog lookup is useful for this query. For VACUUM and ANALYZE, only the
+/// query cache needs one.
 bool benefits_from_catalog(const cluster_context& cluster, const routing::query_facts& text)
 {
     return routing::needs_catalog(text) &&

@@ -18,8 +18,9 @@ inline bool has_unknown_primary_state(const lease& lease, const pending_effects&
     return primary && primary->residue.has(residue::unknown_state);
 }
 
-/// Returns the catalog facts of the names in a text, resolved by the session's record, or null if
-/// they are unknown. The pointer is valid until the next call to the catalog.
+/// Returns the cached catalog facts of a query's tables and functions, resolved under the session's
+/// recorded settings, or null if they are unknown. The pointer is valid until the next call to the
+/// catalog.
 const routing::catalog_facts* facts_of(analysis_access session,
                                        const routing::query_facts_ptr& text);
 /// Returns the catalog facts of a text, or null if they are unknown or the session's own changes
@@ -34,14 +35,15 @@ const routing::catalog_facts* find_or_request_facts(analysis_access session,
 bool is_catalog_confirmed(analysis_access session);
 /// Requests a catalog check. Returns true if event_catalog will follow.
 bool request_catalog_check(analysis_access session);
-/// Records how the primary resolves names.
+/// Records the primary's search_path and related settings from `check`, for later catalog lookups.
 void note_namespace(analysis_access session, const routing::effect_check& check);
 /// Returns true if pooling, load balancing, the query cache or other sessions of the database need
 /// to know the effects of this session's statements. Otherwise no server is queried for them.
 bool needs_effect_analysis(const client& client, const lease& lease);
 /// Returns true if a catalog lookup could narrow down the possible effects of a query.
 bool lacks_facts(analysis_access session, const routing::query_facts_ptr& text);
-/// Waits for new facts about the names in a text. Returns false if none arrive by `until`.
+/// Waits for a catalog lookup of the query's tables and functions. Returns false if no result
+/// arrives by `until`.
 runtime::task<bool> wait_for_facts(cache_access session, routing::query_facts_ptr text,
                                    clock::time_point until);
 

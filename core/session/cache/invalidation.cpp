@@ -42,7 +42,7 @@ void for_each_written(const client& client, const routing::verdict& verdict, Use
     }
 }
 
-/// Returns the facts of the statements that the request runs. An unknown statement yields null.
+/// Returns the analyses of the statements that the request runs. An unknown statement yields null.
 std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work,
                                                        const unit& request)
 {
@@ -88,10 +88,10 @@ task<bool> refresh_facts(cache_access session, const std::vector<routing::query_
 task<routing::verdict> effects_of_request(cache_access session, const unit& request)
 {
     if (!request.is_whole) co_return routing::verdict{};
-    // The next segment is announced when it arrives.
+    // Nothing runs yet. Writes in the rest of the request are announced in memcached later.
     if (!session.transaction().is_in_request() && only_describes(session.work().items))
         co_return routing::verdict::harmless();
-    // DDL in the rest of the request is announced after it has run: see end_writes().
+    // DDL in the rest of the request is announced in memcached after it has run: see end_writes().
     if (!request.has_end || request.type == unit::kind::function_call) co_return routing::verdict{};
     const auto texts = texts_of_request(session.work(), request);
     auto all = routing::verdict::harmless();
@@ -217,7 +217,7 @@ void track_unfinished_writes(cache_access session, const server_link& link)
 task<> announce_writes(cache_access session, const unit& request, bool is_for_primary)
 {
     const auto found = co_await effects_of_request(session, request);
-    // A read that a standby refuses is announced when it is run again.
+    // If a standby rejects a supposed read as a write, the retry on the primary announces it.
     const bool only_lacks_facts =
         found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
     if (is_for_primary || !only_lacks_facts)

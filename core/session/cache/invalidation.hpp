@@ -13,11 +13,12 @@ namespace pgtorii::core {
 void note_written(cache_access session, const routing::verdict& verdict);
 /// Notifies the instances that share a memcached that the transaction just ended may have run DDL.
 runtime::task<> note_catalog_written(cache_access session);
-/// Ends the writes of a finished or lost transaction. Must run before the client gets the result.
+/// Reports to the query cache that a transaction's writes are over, because it has ended or was
+/// lost. Must run before the client gets the result.
 void end_writes(const client& client, pending_effects& effects, cache_state& caching);
 
-/// Keeps the writes of an abandoned connection open until its server process exits, because the
-/// server may still commit them.
+/// Treats the writes of an abandoned connection as in progress until its server process exits,
+/// because the server may still commit them.
 void track_unfinished_writes(cache_access session, const server_link& link);
 
 /// Announces the request's writes in memcached, for other instances, before a server can commit

@@ -105,7 +105,7 @@ server_link* check_out_at_once(connection_access session, const unit& request,
 server_link* check_out_after_queue(connection_access session, const unit& request,
                                    const unit_route& route)
 {
-    session.work().way.plain_read = nullptr;  // the view may have changed during the wait
+    session.work().way.plain_read = nullptr;  // node states may have changed during the wait
     if (session.client().is_over() || session.client().wants_cancel) return nullptr;
     return check_out_at_once(session, request, route);
 }
@@ -134,7 +134,7 @@ task<server_link*> check_out(connection_access session, const unit& request, uni
                 co_return nullptr;
             }
             drop_at_checkout(session, *link);
-            // Waits for the view to show the failure.
+            // Give the health check time to detect the failure.
             (void)co_await is_gone(client, session.lease(), route.node);
             continue;
         }

@@ -81,7 +81,8 @@ task<bool> find_server(connection_access session, unit_route& route,
                        const connection_search& search)
 {
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
-    // A switchover would wait for the session's pin, and the session for the switchover.
+    // Try to unpin the session first. A switchover would wait for its pinned connection, while the
+    // session waits for the switchover.
     if (session.lease().listener()) review_listener_pin(session);
     if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
@@ -107,7 +108,7 @@ task<bool> begin_on_next_primary(connection_access session)
         auto* const link = co_await move_to_next_primary(session);
         if (!link) co_return false;
         if (co_await resume_displaced(session, *link)) co_return true;
-        // The view may still show the lost server as the primary.
+        // This worker's cluster state may still show the lost server as the primary.
         const int node = link->node();
         const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
         drop_connection(client, session.lease(), session.work(), *link);
@@ -131,7 +132,7 @@ task<bool> handle_lost_primary(connection_access session, unit_route& route,
     if (!may_move || session.home().loop.now() >= search.until)
         co_return reroute(session, route, {});
     (void)co_await is_gone(session.client(), session.lease(),
-                           route.node);  // waits for the view to show the failure
+                           route.node);  // lets the health check detect the failure
     bool is_moved = false;
     if (is_unstarted) {
         is_moved = co_await move_to_next_primary(session) != nullptr;
@@ -166,7 +167,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
 {
     auto& lease = session.lease();
     auto& client = session.client();
-    session.work().way.plain_read = nullptr;  // the view may change during the waits
+    session.work().way.plain_read = nullptr;  // node states may change during the waits
     if (!lease.has_pool_slot_for(route.node) &&
         !has_taken_pool_slot(client, co_await take_slot(session, route)))
         co_return nullptr;
@@ -192,8 +193,8 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
             if (!co_await handle_lost_primary(session, route, search)) co_return nullptr;
             continue;
         }
-        // A listener's transaction is pinned, so it cannot later leave a connection that has other
-        // sessions' custom settings.
+        // A transaction of a session with LISTEN is pinned, so it cannot later leave a connection
+        // that has other sessions' custom settings.
         const bool is_final = must_reclaim_channels(session, route.node);
         if (!link) {
             const auto outcome = co_await obtain_connection(
@@ -293,7 +294,8 @@ task<bool> move_transaction(connection_access session)
 {
     auto& work = session.work();
     auto& transaction = session.transaction();
-    // These statements must be prepared later, under the settings of the transaction.
+    // The request's prepared statements must be replayed later, under the settings of the
+    // transaction.
     auto needed = std::exchange(work.needed_statements, {});
     const bool is_moved = co_await begin_on_next_primary(session);
     work.needed_statements = std::move(needed);

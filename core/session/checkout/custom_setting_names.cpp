@@ -123,7 +123,8 @@ task<> confirm_names_on(replay_access session, server_link& link)
 bool cannot_see_custom_settings(const transaction& transaction, const unit_at_work& work)
 {
     const bool has_begun = is_in_transaction(transaction, work);
-    // Without the catalog's facts, set_config() pins the transaction to its connection.
+    // While a catalog lookup is missing (`work.question`), set_config() pins the transaction to its
+    // connection.
     if (has_begun && (work.question || leaves_portal(work))) return false;
     const auto cannot_observe = [has_begun](const routing::query_facts_ptr& facts) {
         return facts && ignores_custom_names(*facts, has_begun);

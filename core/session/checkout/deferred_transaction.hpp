@@ -23,7 +23,8 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
 /// idle_session_timeout does not apply. The transaction's settings follow after the request.
 void begin_during_read(connection_access session);
 
-/// Sends the BEGIN of an expired deferral. Always returns true: the session continues.
+/// Sends BEGIN to the primary once it may be deferred no longer. Always returns true: the session
+/// continues.
 runtime::task<bool> begin_between_requests(connection_access session);
 
 }  // namespace pgtorii::core

@@ -13,9 +13,11 @@ using runtime::task;
 
 namespace {
 
-/// The moves after a change are spread over this time, because the new node's cache may be cold.
+/// When load balancing changes, sessions move to their new nodes gradually over this time, because
+/// the new node's cache may be cold.
 constexpr std::chrono::milliseconds move_period{3000};
-/// The first wait is short, because the lag of the new node may not be known yet.
+/// A session's first wait for its new node to catch up is short, because the lag of the new node
+/// may not be known yet.
 constexpr std::chrono::milliseconds first_move_wait{50};
 constexpr std::chrono::milliseconds move_wait_max{1000};
 
@@ -33,7 +35,7 @@ bool is_far_behind(const cluster_context& cluster, int to, int from)
     return cluster.causal.progress_of(to).lag - own_lag > move_wait_max * 3 / 4;
 }
 
-/// Aurora's discovered readers report no position, and take the place of its reader endpoint.
+/// Aurora's discovered readers report no LSN, and take the place of its reader endpoint.
 bool is_reader_endpoint(const ha::cluster_view& view, int node)
 {
     const auto& server = view.nodes[static_cast<std::size_t>(node)];
@@ -61,7 +63,7 @@ int choose_destination(connection_access session, int assigned)
     return excluded[index] || (to != assigned && to == view.primary) ? from : to;
 }
 
-/// Returns true once `to` has replayed the position of the primary or of `from`, sampled after the
+/// Returns true once `to` has replayed the LSN of the primary or of `from`, sampled after the
 /// session's last read. The session must pause for that: under constant writes, each further read
 /// could see something newer.
 task<bool> wait_until_caught_up(client& client, int to, int from, clock::duration limit)
@@ -119,7 +121,7 @@ task<> review_balanced_node(connection_access session)
     const int to = choose_destination(session, assigned);
     if (to != assigned) cluster.causal.want();  // to learn when the assigned node has caught up
     if (to == from) co_return;
-    // The position behind a reader endpoint is never known.
+    // The replay LSN behind a reader endpoint is never known.
     if (to != cluster.view->primary && !is_reader_endpoint(*cluster.view, to)) {
         const auto limit = review.has_failed_wait() ? move_wait_max : first_move_wait;
         if (!co_await wait_until_caught_up(client, to, from, limit))

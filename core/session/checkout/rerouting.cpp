@@ -163,7 +163,7 @@ bool handle_unusable_connection(connection_access session, unit_route& route, se
     }
     if (is_main && session.transaction().status() != 'I') {
         drop_at_checkout(session, link);
-        return true;  // the search moves the transaction, or fails it
+        return true;  // the caller restarts the transaction elsewhere, or fails it
     }
     drop_connection(session.client(), session.lease(), session.work(), link);
     return reroute(session, route, failed);

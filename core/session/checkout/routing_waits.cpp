@@ -64,7 +64,7 @@ task<unit_route> wait_to_route(connection_access session, unit& request)
     auto& client = session.client();
     auto route = analyze_and_route(session, request);
     auto start = session.home().loop.now();
-    auto replay_start = start;  // a lookup does not use up the wait for a standby
+    auto replay_start = start;  // catalog lookups do not use up causal_reads_timeout
     bool is_causal_waiter = false;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
         const bool was_causal_waiter = std::exchange(is_causal_waiter, false);
@@ -88,7 +88,8 @@ task<unit_route> wait_to_route(connection_access session, unit& request)
         } else if (was_causal_waiter) {
             (void)co_await wait_for_event(client, event_causal, left);
         } else {
-            // The request is routed again first, because a sample may have just arrived.
+            // The request is routed again first, because a standby's new replay LSN may have just
+            // arrived.
             session.cluster().add_causal_waiter(client.id);
             is_causal_waiter = true;
         }
@@ -106,7 +107,8 @@ task<request_outcome> refuse_after_routing_wait(connection_access session, const
         co_return co_await fail_if_canceled(session, request);
     auto& client = session.client();
     const auto& error = *session.work().own.error;
-    // The next role check would end the session. Its statement is not at fault.
+    // The role was dropped. End the session as role_check_period soon would, instead of blaming its
+    // statement.
     if (client.settings->role_check_period.count() > 0 && is_role_dropped(client, error)) {
         client.send_fatal({.sqlstate = "57P01",
                            .message = "terminating connection due to administrator command",

@@ -39,8 +39,8 @@ sequence_use sequence_use_of(analysis_access session, const routing::query_facts
                                       is_read = is_read && each.is_read;
                                   });
     }
-    // The catalog facts of DDL may expire between Bind and Execute, and a discard at that point
-    // would begin a pipeline.
+    // The catalog facts of DDL may expire between Bind and Execute, and DISCARD SEQUENCES at that
+    // point would begin a pipeline, so discard beforehand.
     use.advances |= !session.work().way.has_end && sent->first().changes_schema;
     use.is_unlikely =
         is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);

@@ -18,7 +18,8 @@ using runtime::task;
 
 namespace {
 
-/// Reclaimed channels stay this long, so that a series of requests moves them only once.
+/// LISTEN channels that have moved back to the session's own connection stay there this long, so
+/// that a series of requests moves them only once.
 constexpr std::chrono::milliseconds reclaimed_time{20};
 constexpr std::chrono::seconds sharing_retry_time{5};
 constexpr std::chrono::seconds listening_wait_limit{30};
@@ -26,14 +27,15 @@ constexpr std::chrono::seconds listening_wait_limit{30};
 constexpr std::size_t shared_channel_count_max = 1000;
 constexpr std::size_t delivery_bytes = 64 * 1024;
 
-/// Returns no rows if the client needs an encoding conversion, which the listening connection does
-/// not perform.
+/// Lists the session's channels. Returns no rows if the client needs an encoding conversion, which
+/// the listening connection does not perform.
 constexpr std::string_view shareable_channels_sql =
     "SELECT pg_catalog.pg_listening_channels() WHERE"
     " pg_catalog.pg_client_encoding() OPERATOR(pg_catalog.=) pg_catalog.getdatabaseencoding() OR"
     " pg_catalog.pg_client_encoding() OPERATOR(pg_catalog.=) 'SQL_ASCII'";
 
-/// The senders are other sessions, so none may appear with the client's process ID.
+/// Sends notifications to the client. The senders are other sessions, so none may appear with the
+/// client's process ID.
 void send_notifications(client& client, const std::vector<notification_ptr>& batch)
 {
     for (const auto& each : batch) {
@@ -112,7 +114,8 @@ task<bool> send_marker(internal_query_access session, listener_state& listener, 
     co_return true;
 }
 
-/// The client gets the notifications of `link` up to the marker, and the subscription's after it.
+/// Moves LISTEN to the shared connection. The client gets the notifications of `link` up to a
+/// marker NOTIFY, and the subscription's after it.
 task<bool> switch_to_subscription(state_check_access session, listener_state& listener,
                                   server_link& link)
 {
@@ -188,7 +191,8 @@ bool may_use_channels(analysis_access session)
     });
 }
 
-/// The client gets the subscription's notifications up to the marker, and those of `link` after it.
+/// The client gets the subscription's notifications up to a marker NOTIFY, and those of `link`
+/// after it.
 task<bool> reclaim_channels(state_check_access session, server_link& link)
 {
     auto& client = session.client();
@@ -254,7 +258,7 @@ bool deliver_notifications(client& client, lease& lease)
         if (!client.output.is_empty()) return true;
         const auto batch = listener.subscribed->take(delivery_bytes);
         send_notifications(client, batch);
-        // The queue wakes the session only when it was empty.
+        // The queue wakes the session only when it was empty, so schedule the next batch here.
         if (!batch.empty()) client.events.yield(event_notification);
         if (!batch.empty() || state == active) return true;
     }

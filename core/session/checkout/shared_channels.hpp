@@ -28,7 +28,8 @@ inline bool must_reclaim_channels(analysis_access session, int node)
 /// or the session is over, and the caller must close `link`.
 runtime::task<bool> reclaim_channels(state_check_access session, server_link& link);
 
-/// Makes a state check due if it is time to share the channels again. Requires a listener.
+/// Makes a state check due if it is time to move the channels back to the shared connection.
+/// Requires that lease::listener() is not null.
 void review_listener_pin(pinning_access session);
 
 /// Sends queued notifications between requests. Returns false if the session is over, because the

@@ -10,7 +10,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Any other statement could hold the extra pool slot for long, or leave state on its connection.
+/// Returns true for a lone call of pg_cancel_backend() or pg_terminate_backend(). Any other
+/// statement could hold the extra pool slot for long, or leave state on its connection.
 bool only_signals(const routing::query_facts_ptr& facts, std::string_view sql)
 {
     if (!facts || facts->is_multi() || !facts->uses_process_ids) return false;

@@ -58,7 +58,7 @@ task<bool> take_unused_slot(routing_access session, unit_route& route, std::vect
     auto& client = session.client();
     const int chosen = route.node;
     nodes.insert(nodes.begin(), chosen);
-    // The view may change during each attempt.
+    // Node states may change during each attempt, so check the node again before using it.
     const auto move_to = [&](int node) {
         if (node == chosen) return true;
         if (!may_overflow_to(session, node)) return false;
@@ -87,7 +87,8 @@ task<lease::pool_slot_outcome> take_slot_for_standby(routing_access session, uni
         if (const auto outcome = co_await lease.take_primary_slot(true); outcome != taken)
             co_return outcome;
     }
-    // Anything else may be a write whose primary was replaced while it waited.
+    // A request that is not load-balanced may be a write whose primary was replaced while it
+    // waited.
     const bool is_read = route.choice.target == routing::target::balanced;
     while (lease.budget_of(route.node) != primary_budget) {
         if (lease.has_pool_slot_for(route.node)) co_return taken;
@@ -129,7 +130,7 @@ void avoid_congested_standby(routing_access session, unit_route& route)
 
 task<lease::pool_slot_outcome> take_slot(routing_access session, unit_route& route)
 {
-    // Writes that wait for a primary may hold all of its pool slots.
+    // Writes that wait for a primary may hold all of its pool slots, so a read tries a standby.
     if (route.node < 0 && is_read_for_any_standby(route.choice.reason))
         (void)reroute_to_standby(session, route);
     if (session.lease().budget_of(route.node) == primary_budget)

@@ -61,7 +61,8 @@ constexpr std::string_view changed_settings =
     " name OPERATOR(pg_catalog.!~) "
     " '^(application_name|transaction_(isolation|read_only|deferrable))$'";
 
-/// The placeholder takes changed_settings and the query for custom settings.
+/// The second and third lines of the state query. The placeholder takes changed_settings and the
+/// query for custom settings.
 constexpr std::string_view settings_and_names =
     " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
     " pg_catalog.concat_ws(E'\\x01', session_user, current_user{})"
@@ -237,7 +238,8 @@ task<check_result> check_all_state(state_check_access session, server_link& link
     const bool is_standby = link.residue.has(residue::unknown_state)
                                 ? link.residue.has_unknown_standby_state()
                                 : link.node() != session.lease().main_node();
-    // Code that is seen to call set_config() goes to the primary.
+    // A standby has no unlisted settings: code that is seen to call set_config() goes to the
+    // primary.
     const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
     const auto query = full_state_query(session.record(), *custom);
     if (!co_await run_state_query(session, link, query)) co_return check_result::no_answer;
@@ -368,7 +370,7 @@ void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
 {
     using enum listed_settings::source;
     if (sent.queries.empty() || rows.size() < sent.queries.size()) return;
-    std::vector<std::string> results;  // of the queries before SHOW ALL
+    std::vector<std::string> results;  // one value for each query before SHOW ALL
     for (const auto& each : rows.first(sent.queries.size() - (sent.source == view ? 0 : 1))) {
         std::array<std::string_view, 1> value;
         if (!routing::read_row(std::as_bytes(std::span{each}), value)) return;

@@ -33,8 +33,8 @@ void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(state_check_access session);
-/// Adds settings found on a standby to the record. Ends the session if the check fails, because it
-/// might otherwise go on as another tenant.
+/// Adds settings that functions have changed on a standby to the session's recorded ones. Ends the
+/// session if the check fails, because it might otherwise go on as another tenant.
 runtime::task<> check_standby_state(state_check_access session);
 /// Checks the standbys, and the primary if the current request needs that. If the primary has
 /// unrecorded state, only the primary can answer reads.

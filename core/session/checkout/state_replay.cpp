@@ -165,8 +165,8 @@ server_link* ready_connection(connection_access session, int node)
         link->residue.has(residue::late_cancel))
         return nullptr;
     if (!lease.is_exclusive && link->settings_version != session.record().settings.version()) {
-        // This does not affect the connection that ran the SET: on_ready() keeps its version
-        // current.
+        // The settings must be replayed, except on the connection that ran the SET: on_ready()
+        // keeps its version current.
         return nullptr;
     }
     if (is_left_in_transaction(session.transaction(), lease, *link) ||
@@ -281,7 +281,7 @@ task<connection_readiness> replay_state(replay_access session, server_link& link
     if (!is_known || !is_healthy)
         co_return is_healthy ? connection_readiness::not_shareable : connection_readiness::lost;
     const bool may_join = link.isolation == link_isolation::read_committed;
-    // A setting that fails there keeps the rest of the transaction on the primary.
+    // A setting that fails on the standby keeps the rest of the transaction on the primary.
     if ((link.residue.has(residue::read_transaction) ||
          (session.transaction().status() != 'I' && may_join)) &&
         !co_await replay_transaction(session, link))

@@ -9,7 +9,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// The server shows the whole Query that contained the PREPARE.
+/// Returns an SQL test that the server still has this statement. It looks for a substring, because
+/// the server shows the whole Query that contained the PREPARE.
 std::string is_unchanged_sql(const prepared_statement& statement)
 {
     constexpr std::size_t compared_bytes_max = 8192;

@@ -163,8 +163,9 @@ void synchronize_object(analysis_access session, server_link& link, const reques
     }
 }
 
-/// Used if code may have changed settings on the connection. The values to restore are then
-/// unknown, so the server saves them until the end of the transaction.
+/// Returns statements that switch from the settings `from` to `to` and back, if user code may have
+/// changed settings on the connection. The values to restore are then unknown, so the server saves
+/// them until the end of the transaction.
 settings_switch switch_with_saved_values(const session_settings::text_settings_ptr& from,
                                          const session_settings::text_settings_ptr& to,
                                          bool is_local)
@@ -304,7 +305,8 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
     const bool needs_checks = facts && !facts->is_plain_read;
     if (needs_checks && !link.ledger.is_skipping()) {
-        // For a portal, this was done before its Bind.
+        // Close other sessions' statements that the SQL could see. For a portal, that was done
+        // before its Bind.
         const bool uses_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
         if (!uses_portal) {
             for (const auto& name : foreign_statements(session.record(), session.lease(),

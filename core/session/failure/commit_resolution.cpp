@@ -60,7 +60,7 @@ task<commit_finding> query_commit_outcome(internal_query_access session, server_
     constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
     if (!co_await query_primary(session, link, primary_run::sql())) co_return failure(unanswered);
     const auto current_run = read_primary_run(session, link);
-    // The report takes a transaction ID, and must not wait for standbys.
+    // The query takes a transaction ID. Roll it back, because a commit would wait for standbys.
     auto sql = "BEGIN; " + xid_report::sql(work.commit.mark().xid) + "; ROLLBACK";
     if (!current_run || !co_await query_primary(session, link, std::move(sql)))
         co_return failure(unanswered);
@@ -72,7 +72,7 @@ task<commit_finding> query_commit_outcome(internal_query_access session, server_
     before = *current_run;
     if (found.outcome != commit_outcome::committed) co_return found;
 
-    // A standby that confirms a later commit has this one, too.
+    // A standby that confirms a later commit has the client's, too, so commit a dummy message.
     sql = fmt::format("BEGIN; SET LOCAL synchronous_commit = {}; "
                       "SET LOCAL client_min_messages = warning; "
                       "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', ''); COMMIT",

@@ -12,7 +12,9 @@ struct lost_commit {
 
     int node;
     protocol::reply_ledger pending_replies;
-    std::optional<primary_run> run;  ///< With the time of the loss as `seen_at`.
+    /// Identifies the lost primary since its last start or promotion. `seen_at` is the time of the
+    /// loss.
+    std::optional<primary_run> run;
 };
 
 /// Finds the outcome of the current request's commit, within failover_hold_timeout. If it was

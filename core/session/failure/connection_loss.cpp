@@ -131,7 +131,8 @@ task<bool> is_gone_after_probe(client& client, lease& lease, int node)
     if (co_await is_gone(client, lease, node)) co_return true;
     std::optional<bool> was_absent;
     while (!was_absent.has_value() && !client.is_over() && client.home.loop.now() - since < limit) {
-        // Wait once more after the probe, because its view may not have reached this thread yet.
+        // Wait once more after the health check, because its result may not have reached this
+        // thread yet.
         was_absent = client.cluster().was_absent(node, since);
         if (co_await wait_until_gone(client, lease, node, poll_interval)) co_return true;
     }
@@ -205,7 +206,7 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     auto& tracker = session.record().tracker;
     auto& transaction = session.transaction();
     const int node = link.node();
-    // Use the primary from the start of the request, because the view may already show it as down.
+    // Use the primary from the start of the request, because it may be marked as down by now.
     const int main = transaction.writing_node();
     const bool is_main = session.lease().is_exclusive || node == main;
     const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
@@ -225,7 +226,8 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
         is_terminated_by_admin = !co_await is_gone_after_probe(client, session.lease(), node);
         if (client.is_over()) co_return false;
     }
-    // The warning also reveals the commit of a statement that was taken for a read.
+    // The warning about a canceled wait for synchronous replication proves a commit, even of a
+    // statement that was taken for a read.
     const bool has_committed =
         std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
     loss_situation situation{.is_main = is_main,

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns the facts of the text that a message carries or binds, or null.
+/// Returns the analysis of the SQL that a message carries or binds, or null.
 routing::query_facts_ptr facts_of_message(const client& client, const session_record& record,
                                           char type, std::span<const std::byte> body)
 {

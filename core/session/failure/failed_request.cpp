@@ -13,7 +13,8 @@ namespace {
 const protocol::pg_error shutting_down{
     .sqlstate = "57P01", .message = "terminating connection due to administrator command"};
 
-/// 57P01 would suggest that the client can safely repeat its transaction.
+/// The shutdown error during a possible commit. 57P01 would suggest that the client can safely
+/// repeat its transaction.
 const protocol::pg_error shutting_down_in_doubt{
     .sqlstate = "08007",
     .message = "terminating connection due to administrator command",
@@ -124,7 +125,8 @@ request_outcome refuse_request(refusal_access session, const unit& request)
     const bool is_idle = session.transaction().status() == 'I';
     const bool is_over = is_session_over(session);
     if (is_idle && !is_over)
-        end_writes(client, session.effects(), session.caching());  // those announced in memcached
+        // The request's writes may already be announced in memcached.
+        end_writes(client, session.effects(), session.caching());
     if (is_over || (is_idle && ends_after_refusal(client, session.record(), client.unread()))) {
         record_refusal(client, session.record());
         return request_outcome::session_ended;

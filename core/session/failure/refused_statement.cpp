@@ -26,7 +26,8 @@ task<request_outcome> fail_if_canceled(connection_access session, const unit& re
 
 task<> fail_segment(connection_access session)
 {
-    // The connection that has this request's BEGIN is closed.
+    // abandon_request() closes the connection that has this request's BEGIN, so that transaction is
+    // lost.
     const bool has_begun =
         session.transaction().status() == 'I' && session.record().tracker.unit_is_open();
     abandon_request(session);

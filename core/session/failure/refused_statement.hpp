@@ -13,7 +13,8 @@ namespace pgtorii::core {
 runtime::task<request_outcome> fail_request(connection_access session, const unit& request);
 /// Answers a request that the client has canceled while it waited. Returns `pending` if it has not.
 runtime::task<request_outcome> fail_if_canceled(connection_access session, const unit& request);
-/// Ends a request whose next segment cannot be sent. The client has received the error.
+/// Ends a request whose next segment (its part for one node) cannot be sent. The client has
+/// received the error.
 runtime::task<> fail_segment(connection_access session);
 
 }  // namespace pgtorii::core

@@ -14,7 +14,8 @@ using runtime::task;
 namespace {
 
 constexpr std::chrono::seconds barrier_timeout{1};
-/// Without any sign of a cancel request, the standbys may just be slow.
+/// The longer wait for synchronous standbys if nothing suggests that the commit was canceled: they
+/// may just be slow.
 constexpr std::chrono::seconds slow_barrier_timeout{10};
 
 /// A transaction whose confirmation by the standbys also confirms all earlier commits. It must

@@ -171,7 +171,8 @@ bool finish_request(client& client, const transaction& transaction, unit_at_work
     }
     if (transaction.status() == 'I') {
         work.written.clear();
-        // The portals of commands also end with a request that no server has answered.
+        // Close the portals of commands such as SHOW POOL_NODES, even if no server has answered the
+        // request.
         if (result.outcome != answered) work.portals.forget(portal::local);
     }
     if (work.timer.has_sole() || !work.timer.is_empty()) [[unlikely]]

@@ -5,8 +5,9 @@
 
 namespace pgtorii::core {
 
-/// Waits until the signals of the request have reached their servers, so that the client's next
-/// action cannot overtake them. Then releases ReadyForQuery. `link` is null if it was lost.
+/// Waits until the request's pg_cancel_backend() and pg_terminate_backend() calls have reached
+/// their servers, so that the client's next action cannot overtake them. Then releases
+/// ReadyForQuery. `link` is null if it was lost.
 runtime::task<> wait_for_signals(failure_access session, server_link* link);
 
 }  // namespace pgtorii::core

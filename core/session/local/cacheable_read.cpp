@@ -201,7 +201,7 @@ cache_refusal check_session_cacheable(local_answer_access session, const cacheab
     if (const auto& transaction = session.transaction(); transaction.is_open()) {
         // A named portal would have to stay open on a server.
         if (read.has_named_portal && transaction.status() != 'I') return cache_refusal::partial;
-        // A cached result takes no lock.
+        // A cached result takes no table lock, which a read-write transaction may rely on.
         if (!session.client().settings->load_balance_read_write_transactions &&
             transaction.status() != 'I' && !record.tracker.is_read_only())
             return cache_refusal::in_transaction;
@@ -233,7 +233,8 @@ std::string_view cache_key_of(analysis_access session, const cacheable_read& rea
     const auto& pool = *client.pool;
     cache_key key{client.home.cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key);
-    // A read that is cached by force may depend on objects that it does not name.
+    // The key includes the catalog version of the read's objects. A read that is cached by a hint
+    // may also depend on objects that it does not name.
     const auto* const catalog = facts_of(session, *read.facts);
     if (!catalog) return "";
     key.add(catalog->version);
@@ -252,7 +253,8 @@ std::string_view cache_key_of(analysis_access session, const cacheable_read& rea
             for (const auto type : inferred.oids()) key.add(std::uint64_t{type});
         }
     }
-    // No result is stored under version zero.
+    // If a connection's settings are unknown, version zero forces a miss: no result is stored under
+    // it.
     const bool is_known = std::ranges::all_of(
         session.lease().links, [](const auto& link) { return link->cache_version != 0; });
     return key.add(is_known ? pool.cache_version.load() : 0).text();

@@ -19,7 +19,7 @@ struct cacheable_read {
     bool wants_description = true;
     bool describes_statement = false;  ///< The description includes the parameter types.
     bool is_parsed_now = true;         ///< The request has the text, and not only a Bind.
-    bool needs_types = false;          ///< The parameter types must be learned, too.
+    bool needs_types = false;          ///< The session needs the inferred parameter types, too.
     bool has_named_portal = false;
 };
 

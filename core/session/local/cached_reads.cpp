@@ -49,7 +49,8 @@ std::uint64_t last_write_of(const std::vector<table_dependency>& current_version
     return last;
 }
 
-/// Returns the newest causal ticket such that the current read will see all earlier commits.
+/// Returns the newest logical timestamp (ticket) such that the current read will see all earlier
+/// commits.
 std::uint64_t ticket_of_result(local_answer_access session, int node)
 {
     const auto& cluster = session.cluster();

@@ -16,10 +16,10 @@ bool answer_from_cache(local_answer_access session, const unit& request, const u
 /// With causal_reads = cluster, waits up to causal_reads_timeout for a sample of the primary's
 /// snapshot. Without one, a cacheable read bypasses the cache.
 runtime::task<> wait_for_snapshot(local_answer_access session, const unit& request);
-/// Returns true if the answer can be recorded only after the standby has caught up.
+/// Returns true if the read's result can be cached only after the standby has caught up.
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
-/// tables of the read. Otherwise the answer is not recorded.
+/// tables of the read. Otherwise the result is not cached.
 runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work);
 /// Caches the recorded answer of a completed request, if `link` is to the expected node.
 void store_recorded_result(const client& client, cache_state& caching, const unit_at_work& work,
@@ -33,7 +33,7 @@ std::string explain_caching(local_answer_access session, const routing::query_fa
 /// Begins the cache's work on a request or segment. Returns nullopt unless it is a single SELECT
 /// that fetches all its rows.
 std::optional<cacheable_read> begin_lookup(local_answer_access session, const unit& request);
-/// `catalog` is not null if the read is cacheable.
+/// Why a read cannot be cached. If it can, `why` is `none` and `catalog` is not null.
 struct cacheability {
     routing::cache_refusal why = routing::cache_refusal::none;
     const routing::catalog_facts* catalog = nullptr;

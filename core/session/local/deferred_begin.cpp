@@ -32,7 +32,8 @@ struct sole_statement {
     bool has_parameters = false;
 };
 
-/// Accepts a Query, or [Parse] Bind [Describe] Execute Sync with the unnamed portal.
+/// Returns the request's only statement. Accepts a Query, or [Parse] Bind [Describe] Execute Sync
+/// with the unnamed portal.
 std::optional<sole_statement> sole_statement_of(const client& client, const unit_at_work& work,
                                                 const unit& request)
 {

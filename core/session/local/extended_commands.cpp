@@ -23,7 +23,8 @@ using runtime::task;
 
 namespace {
 
-/// Each portal may hold a list of all sessions.
+/// Limits the open portals of SHOW POOL_* and similar commands, because each may hold a list of all
+/// sessions.
 constexpr std::size_t command_portal_count_max = 16;
 
 command_error message_error(const char* sqlstate, std::string message)

@@ -54,8 +54,8 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const lease&
     return refused;
 }
 
-/// Waits briefly for the status to settle. Scripts stop a server and query its status at once; in
-/// Pgpool-II the querying session has detected the failure itself.
+/// Waits briefly until the status of all nodes is certain. Scripts stop a server and query its
+/// status at once; in Pgpool-II the querying session has detected the failure itself.
 task<> wait_for_node_status(client& client, lease& lease)
 {
     auto& home = client.home;

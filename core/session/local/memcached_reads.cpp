@@ -59,12 +59,14 @@ task<cache_refusal> answer(local_answer_access session, const unit& request,
         co_return cache_refusal::unreachable;
     if (lookup.what == shared_results::lookup_result::kind::being_written)
         co_return cache_refusal::being_written;
-    // The client's input may have moved, and memcached may have revealed DDL.
+    // Decode the request again: during the wait the input buffer may have moved, and memcached may
+    // have revealed DDL.
     read = *cacheable_read_of(session.client(), session.work(), request);
     const auto* const current = facts_of(session, *read.facts);
     if (key.empty() || !current || current->version != catalog.version)
         co_return cache_refusal::catalog_unknown;
-    // The snapshot is authenticated like one more table version. No result has snapshot zero.
+    // With causal_reads = cluster, a cached result must match the primary's snapshot, which is
+    // verified like one more table version. An unknown snapshot (zero) matches none.
     const bool has_snapshot = session.causal().is_cluster_wide();
     if (has_snapshot) lookup.versions.push_back(std::to_string(session.causal().sample().snapshot));
     const auto known =

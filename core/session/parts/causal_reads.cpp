@@ -16,8 +16,8 @@ std::size_t database_key(const client& client)
 
 }  // namespace
 
-// Any write that the read must see precedes both the session's ticket and the tables' last write,
-// so the session needs no list of the tables it has written.
+// Any write that the read must see precedes both the session's logical timestamp (ticket) and the
+// tables' last write, so the session needs no list of the tables it has written.
 std::uint64_t causal_reads::ticket_for(const routing::catalog_facts* read) const
 {
     if (!read || !read->read_keys || !client_.settings->causal_reads_by_table || is_cluster_wide())

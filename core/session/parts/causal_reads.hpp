@@ -24,7 +24,8 @@ public:
     }
     /// Returns the newest ticket that any read must see, or zero if there is none.
     std::uint64_t ticket() const { return is_on() ? ticket_ : 0; }
-    /// Returns the ticket that a read with these facts must see. Null stands for any table.
+    /// Returns the logical timestamp (ticket) that a standby must have replayed for a read of these
+    /// tables. Null stands for any table.
     std::uint64_t ticket_for(const routing::catalog_facts* read) const;
     /// Records that the primary may have committed these writes. Call it before the client receives
     /// the result.
@@ -45,7 +46,8 @@ public:
             (tracker.has_chosen_tenant() && !settings.load_balance_after_set_config);
         ticket_ = sees_all ? board.last_ticket() : std::max(ticket_, board.notified_ticket());
     }
-    /// Lets the requests that arrived together with the current one share its ticket.
+    /// Lets the requests that arrived together with the current one share its logical timestamp for
+    /// causal reads.
     void begin_pipeline(std::size_t current_bytes)
     {
         if (covered_bytes_ == 0) return;

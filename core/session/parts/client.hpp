@@ -35,7 +35,7 @@ namespace pgtorii::core {
 enum class client_slot : std::uint8_t {
     none,
     held,     ///< max_client_connections.
-    counted,  ///< Also the limits of its user and database: see client_counts.
+    counted,  ///< max_client_connections, and the limits of its user and database.
 };
 
 /// Holds a client's connection, identity and pending events, and writes its log lines. Only the
@@ -53,6 +53,7 @@ public:
     client(const client&) = delete;
     client& operator=(const client&) = delete;
 
+    /// The context of the worker thread that serves this client.
     session_home& home;
     /// Returns the cluster that the startup message has selected. Requires select_cluster().
     cluster_context& cluster() const { return *cluster_; }
@@ -100,8 +101,8 @@ public:
     std::uint32_t pid = 0;             ///< Part of the registered cancel key.
     std::shared_ptr<core::pool> pool;  ///< Null before the startup message.
     settings_ptr settings;
-    std::unique_ptr<own_settings> changed;  ///< Null until the client uses PGPOOL SET.
-    pool_stats* figures = nullptr;          ///< Null before the login.
+    std::unique_ptr<own_settings> changed;  ///< Its PGPOOL SET values, or null.
+    pool_stats* figures = nullptr;          ///< The pool's statistics; null before the login.
     std::uint64_t query_owner = 0;          ///< Identifies user and database in statistics.
     clock::time_point state_since = began;  ///< When the activity or the current request began.
 

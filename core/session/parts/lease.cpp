@@ -53,7 +53,8 @@ bool lease::has_dead_connection() const
     return std::ranges::any_of(links, [this](const auto& link) { return is_dead(*link); });
 }
 
-/// A primary that has crashed may accept read-only connections before its recovery has ended.
+/// Returns true if the supposed primary is unexpectedly in recovery. After a crash it may accept
+/// read-only connections before its recovery has ended.
 bool lease::is_main_in_recovery(const server_link& link) const
 {
     const auto node = static_cast<std::size_t>(link.node());
@@ -126,7 +127,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
             idle_connection = cluster_->links.take(*client_.pool, node);
         if (was_skipped && !idle_connection) log_foreign_settings();
     }
-    // The pool mode has changed since the connection was last used.
+    // Session pooling needs a clean connection, and this one was last used in another pool mode.
     if (idle_connection && !shares_connections() && !idle_connection->is_fresh())
         idle_connection.reset();
     if (idle_connection && !cluster_->view->is_current(node, idle_connection->node_generation))
@@ -200,7 +201,7 @@ task<> lease::connect_during_login(bool needs_proof)
 }
 
 /// Returns true, and sets `outcome`, if the client no longer waits for this connection or the
-/// server is down. A hung server sends nothing, so the cluster view decides.
+/// server is down. A hung server sends nothing, so the health check's result decides.
 bool lease::must_abandon(const server_link& link, opening& outcome) const
 {
     if (client_.is_over() || client_.is_timed_out()) {
@@ -289,8 +290,9 @@ task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay
     }
 }
 
-/// The client's writes go to the primary even if a standby has authenticated it. Drivers recognize
-/// a primary by these parameters (target_session_attrs, targetServerType).
+/// Presents a standby's parameters as the primary's, because the client's writes go to the primary
+/// even if a standby has authenticated it. Drivers recognize a primary by these parameters
+/// (target_session_attrs, targetServerType).
 welcome lease::startup_parameters_of(const server_link& link) const
 {
     welcome startup{link.parameters, cluster_->loop.now()};

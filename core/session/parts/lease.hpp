@@ -100,8 +100,9 @@ public:
     runtime::task<bool> try_standby_slot(int node, clock::duration max_wait);
     /// Takes the primary's pool slot if that needs no wait.
     bool try_primary_slot() { return take_slot_now(primary_budget); }
-    /// Takes an extra pool slot for a login or a signal, which needs a connection only briefly. An
-    /// administrator can then log in to inspect the sessions that hold all slots.
+    /// Takes an extra pool slot for a login or a call such as pg_cancel_backend(), which needs a
+    /// connection only briefly. An administrator can then log in to inspect the sessions that hold
+    /// all slots.
     void take_extra_slot();
     bool has_extra_slot() const { return has_extra_slot_; }
     /// Takes a connection and its pool slot that a session of this worker and pool has released.
@@ -202,7 +203,7 @@ public:
     void cache_startup_parameters(welcome startup);
 
     // Nodes: lease_nodes.cpp
-    /// Avoids an unreachable node until the cluster view changes.
+    /// Avoids an unreachable node until the cluster's state changes.
     void avoid(int node);
     bool avoids(int node) const
     {
@@ -233,7 +234,8 @@ public:
     /// Returns true if the node is the primary, and is unused only for lack of a watchdog quorum.
     /// It may still authenticate a client, which can then run SHOW commands.
     bool is_for_logins_only(int node) const;
-    /// If set, a new cluster view wakes the session even if its connections are unaffected.
+    /// If set, a change of the cluster's state wakes the session even if its connections are
+    /// unaffected.
     bool waits_for_view = false;
     /// Returns true if PAUSE blocks the session. A session that holds connections continues, and
     /// PAUSE waits for it.
@@ -273,7 +275,8 @@ public:
     }
     void forget_listener() { rare().listener.reset(); }
 
-    /// After DDL, only the server process that ran it has the new definitions in its caches.
+    /// Makes later checkouts prefer the session's previous connections. After DDL, only the server
+    /// process that ran it has the new definitions in its caches.
     void prefer_last_connections() { prefers_last_connections_ = true; }
 
 private:
@@ -281,7 +284,7 @@ private:
     struct rare_state {
         std::unique_ptr<runtime::deadline> currval_timer;  // ends the reservation if clients wait
         std::vector<int> avoided;
-        std::uint64_t avoided_epoch = 0;  // the view in which `avoided` were unreachable
+        std::uint64_t avoided_epoch = 0;  // the version of the cluster state that `avoided` is for
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;
         clock::time_point wait_notice_at{};  // the last notice that the pool is exhausted
         clock::time_point paused_since{};
@@ -325,7 +328,7 @@ private:
     std::int16_t unused_slot_node_ = -1;  // a standby with a slot but no connection, or -1
     /// The primary's pool slot was granted before a server had authenticated the client.
     bool has_unauthenticated_slot_ = false;
-    bool has_extra_slot_ = false;          // for a login or a signal
+    bool has_extra_slot_ = false;          // for a login, pg_cancel_backend() or the like
     bool has_released_sequences_ = false;  // sequence values are on a released connection
     sequence_reservation reservation_;
     std::uint8_t discards_for_calls_ = 0;

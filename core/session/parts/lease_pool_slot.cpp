@@ -23,7 +23,7 @@ void lease::note_checked_out(server_link& link)
     } else if (link.last_holder == client_.identity() &&
                link.numbers_version != sequence_version_) {
         link.residue.add(
-            residue::foreign_sequences);  // the session has obtained later values elsewhere
+            residue::foreign_sequences);  // the session has since called nextval() elsewhere
     }
     if (needs_reset) [[unlikely]]
         link.settings = session_settings::with_unknown(link.settings);
@@ -66,7 +66,7 @@ void lease::adopt_connection(std::unique_ptr<server_link> link)
         link->slot = {};
         note_slot(primary_budget);
     }
-    // The session's standby has been promoted.
+    // The session already has a connection to this node if its standby has been promoted.
     if (connection_to(link->node())) [[unlikely]]
         return cluster_->links.put(std::move(link), cluster_->loop.now());
     link->transport.watch_for(client_.events, event_server_in, event_server_out);
@@ -76,7 +76,8 @@ void lease::adopt_connection(std::unique_ptr<server_link> link)
 bool lease::take_idle(int server)
 {
     auto& idle = cluster_->idle;
-    // The reserved connection is held during reads on a standby too, or it could be lost meanwhile.
+    // The connection reserved for currval() is held during reads on a standby too, or it could be
+    // lost meanwhile.
     if (reserves_for_currval() && !has_primary_slot_ && transaction_.status() == 'I') {
         if (auto kept = idle.take_kept(*client_.pool, client_.identity()))
             adopt_connection(std::move(kept));

@@ -100,8 +100,8 @@ bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
     return cluster_->links.take_slot_or_queue(*waiting_) == pool_budget::outcome::queued;
 }
 
-/// A pool slot that has been granted meanwhile is kept for the next statement, or until the session
-/// goes idle.
+/// Ends the wait for a pool slot. One that has been granted meanwhile is kept for the next
+/// statement, or until the session goes idle.
 lease::pool_slot_outcome lease::leave_queue()
 {
     const auto request = std::move(waiting_);

@@ -25,7 +25,9 @@ struct listener_state {
     runtime::deadline delay;
     bool is_shared = false;
     bool is_check_pending = false;  ///< A state check is due at the end of the delay.
-    bool is_pin_brief = false;      ///< The pin is for a request, not for a failure to share.
+    /// The session keeps its connection only for a request, not because its channels could not be
+    /// shared.
+    bool is_pin_brief = false;
 };
 
 }  // namespace pgtorii::core

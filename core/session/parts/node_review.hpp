@@ -39,7 +39,7 @@ public:
     bool has_failed_wait() const { return failure_count_ > 0; }
 
 private:
-    /// The ticks wrap around, and can be compared for eight months.
+    /// Converts a time to 10 ms ticks. They wrap around, and can be compared for eight months.
     static std::uint32_t ticks_of(clock::time_point time)
     {
         return static_cast<std::uint32_t>(time.time_since_epoch() / std::chrono::milliseconds{10});

@@ -46,7 +46,7 @@ public:
     /// Returns true if the session had no temporary object before.
     bool note_temporary_object() { return !std::exchange(may_have_temporary_, true); }
 
-    // These functions resolve the uncertainty.
+    // These functions record that a possible effect has been confirmed or ruled out.
     /// Records that no connection has unrecorded session state, so the recorded settings are
     /// complete.
     void confirm_state() { may_have_unknown_state_ = search_path_may_differ_ = false; }

@@ -46,7 +46,8 @@ public:
     void end() { remaining_ = overtake_count_ = 0; }
 
 private:
-    static constexpr std::uint8_t short_span = 3;  // a driver's DEALLOCATE may come between
+    // Spans count transactions. A driver's DEALLOCATE may come between nextval() and currval().
+    static constexpr std::uint8_t short_span = 3;
     static constexpr std::uint8_t long_span = 100;
     static constexpr std::uint8_t overtake_count_max = 8;
 

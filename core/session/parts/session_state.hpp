@@ -45,6 +45,7 @@ struct session_state {
     core::client client;
     session_record record;
     core::transaction transaction{record.tracker};
+    /// The session's pool slots and server connections.
     core::lease lease{client, record, transaction};
     core::pinning pinning{client};
     causal_reads causal{client};

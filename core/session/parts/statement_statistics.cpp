@@ -20,7 +20,8 @@ namespace {
 
 using part = statement_timer::part;
 
-/// Finds the entry of a statement that this worker sees for the first time, or has evicted.
+/// Finds or creates the statistics entry of a statement that this worker sees for the first time,
+/// or has evicted.
 [[gnu::noinline]] query_table::handle
 make_entry(const client& client, const routing::statement_facts& facts, std::string_view sql)
 {
@@ -48,7 +49,7 @@ make_entry(const client& client, const routing::statement_facts& facts, std::str
         home.loop.now());
 }
 
-/// `sql` is the whole text that `facts` are a part of.
+/// Returns a statement's statistics entry. `sql` is the whole query that contains the statement.
 query_table::handle entry_of(const client& client, const routing::statement_facts& facts,
                              std::string_view sql)
 {

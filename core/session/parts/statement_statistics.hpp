@@ -45,7 +45,7 @@ inline bool times_statements(const client& client)
     work.timer.add_sole(std::move(entry), target.counts_as, client.home.loop.now());
     return true;
 }
-/// Starts timing a Query that is about to be sent. Its facts are `work.facts`.
+/// Starts timing a Query that is about to be sent. Its analysis is `work.facts`.
 void time_query(const client& client, const session_record& record, unit_at_work& work,
                 std::string_view sql, statement_target target);
 /// Starts timing an Execute that is about to be sent. `statement` is null if the portal is unknown.

@@ -25,7 +25,8 @@ public:
     void forget() { names_.reset(); }
     bool are_listed() const { return names_ != nullptr; }
 
-    /// Never turns an unknown object into a plain table, because the statement may fail.
+    /// Records temporary objects. Never turns an unknown object into a plain table, because the
+    /// statement may fail.
     void add(std::span<const std::string> names, kind new_kind)
     {
         constexpr std::size_t name_count_max = 256;

@@ -17,8 +17,8 @@ namespace pgtorii::core {
 /// replaces it on another server. Its status is T until the loss is reported to the client, then E.
 ///
 /// Invariants:
-/// - A transaction, or a request outside one, keeps its first node even if the view changes.
-/// - The placement changes only as placement_after() allows.
+/// - A transaction, or a request outside one, keeps its first node even if the primary changes.
+/// - Where the transaction runs (its `placement`) changes only as placement_after() allows.
 /// - A loss is reported to the client once.
 class transaction {
 public:
@@ -57,13 +57,15 @@ public:
     /// Returns the node that has the latest writes.
     int writing_node() const { return status() == 'I' ? request_node_ : node_; }
 
-    /// Returns the node for the next write. `primary` is from the view, which may have changed.
+    /// Returns the node for the next write. `primary` is the current primary, which may have
+    /// changed since the transaction began.
     int main_node(int primary) const
     {
         if (status() != 'I') return node_;
         return is_in_request_ && request_node_ >= 0 ? request_node_ : primary;
     }
 
+    /// Returns where the transaction block is: on the primary, deferred, lost and so on.
     core::placement placement() const
     {
         const bool is_open = placement_ == placement::none && tracker_.status() != 'I';
@@ -148,7 +150,8 @@ public:
         apply(placement_event::begin_replacement);
         return take_unreported_loss();
     }
-    /// Ends the replacement. `at` is the new node, or nullopt if the client has received an error.
+    /// Ends the replacement of a lost transaction by a failed one. `at` is the new node, or nullopt
+    /// if the client has received an error.
     void end_replacement(std::optional<int> at, std::optional<int> unreported_loss)
     {
         apply(at ? placement_event::finish_replacement : placement_event::fail_replacement);

@@ -31,7 +31,8 @@ enum class placement_event : std::uint8_t {
     fail_replacement,
 };
 
-/// Returns nullopt if the event cannot occur in that placement.
+/// Returns where a transaction block is after `event`, or nullopt if the event cannot occur in the
+/// state `current`.
 constexpr std::optional<placement> placement_after(placement current, placement_event event)
 {
     using enum placement;

@@ -88,7 +88,8 @@ unit next_segment(input_access session, server_link& link)
 void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::uint32_t events)
 {
     if (events & event_cancel_sent) lease.remove_finished_cancels();
-    // A client that starts waiting later ends the reservation itself: see idle_leases.
+    // Give up the connection reserved for currval() if clients wait. One that starts waiting later
+    // ends the reservation itself: see idle_leases.
     if (events & event_reservation && lease.links.empty() && lease.is_slot_contended())
         lease.end_reservation();
     if (events & event_evicted && idle_time.is_counting()) idle_time.evict();

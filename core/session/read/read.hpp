@@ -12,8 +12,8 @@ namespace pgtorii::core {
 /// Returns the next request, as far as it has arrived, and reads from the client if necessary.
 /// Its type is `none` if the session must wait for more.
 unit read_request(input_access session);
-/// Returns the next segment of a partly sent request, as far as it has arrived, and reads from the
-/// client if necessary. After an error, drops everything up to the Sync.
+/// Returns the next part (segment) of a partly sent request, as far as it has arrived, and reads
+/// from the client if necessary. After an error, drops everything up to the Sync.
 unit next_segment(input_access session, server_link& link);
 
 /// Handles completed cancel requests, an expired currval() reservation, eviction and changed idle

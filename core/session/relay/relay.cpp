@@ -33,7 +33,7 @@ bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work
 void note_waiting(idle_access session, server_link& link)
 {
     // If the client has paused without a Flush, the server still buffers the end of a long row,
-    // which the next segment would wait for.
+    // which the rest of the request would wait for.
     if (session.work().now.is_segmented() && link.skip_bytes > 0)
         send_flush(session.home(), session.work(), link);
     if (!is_waiting_for_client(session.stream(), session.work(), link)) return;
@@ -80,7 +80,8 @@ void continue_at(relay_state& state, server_link* link)
     if (!link) state.now = relay_state::status::done;
 }
 
-/// A standby has refused the request, or is down, before the client received any of the answer.
+/// Retries on the primary a request whose standby has refused it, or gone down, before the client
+/// received any of the answer.
 task<> retry(connection_access session, relay_state& state, const unit& request)
 {
     if (session.client().is_over())
@@ -105,7 +106,7 @@ task<> retry_after_loss(connection_access session, relay_state& state, const uni
         state.now = relay_state::status::link_lost;
 }
 
-/// Serves the next segment, or waits once for it or for replies.
+/// Serves the next part (segment) of an extended request, or waits once for it or for replies.
 task<> relay_segment(session_state& session, relay_state& state)
 {
     auto& client = session.client;

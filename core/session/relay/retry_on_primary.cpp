@@ -77,7 +77,7 @@ task<bool> continue_transaction(connection_access session, unit_route& route)
 void end_failed_retry(connection_access session, std::span<const std::byte> messages)
 {
     auto& client = session.client();
-    end_writes(client, session.effects(), session.caching());  // those announced in memcached
+    end_writes(client, session.effects(), session.caching());  // they may be announced in memcached
     std::vector<std::byte> requests{messages.begin(), messages.end()};
     const auto later = client.unread();
     requests.insert(requests.end(), later.begin(), later.end());

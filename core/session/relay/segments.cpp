@@ -46,8 +46,8 @@ task<bool> await_segment_replies(connection_access session, server_link& link)
     co_return can_continue && !link.ledger.is_skipping();
 }
 
-/// Returns a connection for a segment that must go to another node. Returns null if the client has
-/// received an error or is gone.
+/// Returns a connection for a part of a request that must go to another node. Returns null if the
+/// client has received an error or is gone.
 task<server_link*> connection_for_segment(connection_access session, unit_route& route)
 {
     auto* next_connection = session.lease().connection_to(route.node);
@@ -122,7 +122,7 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
     }
     client.log_received(client.input.bytes().first(segment.bytes));
     if (std::exchange(session.work().now.awaits_bind, false) && !link.ledger.is_skipping()) {
-        // After a hit the Sync is left, which is the next segment.
+        // After a cache hit only the Sync is left, which the next call serves.
         if (co_await answer_after_describe(session, segment, route, link)) co_return stopped;
         if (client.is_over()) co_return nothing;
     }
@@ -131,7 +131,8 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
     // during COPY FROM STDIN.
     if (link.ledger.is_skipping() || link.ledger.is_copying_in()) route.node = link.node();
     if (route.node != link.node()) {
-        // After an error the segment is dropped with the rest.
+        // Wait for this server before changing to another. After an error, the rest of the request
+        // is dropped.
         if (!co_await await_segment_replies(session, link)) co_return stopped;
         if (segment.bytes == 0)
             require_statements_of_query(client, session.record(), session.work());

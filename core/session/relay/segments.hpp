@@ -5,8 +5,8 @@
 
 namespace pgtorii::core {
 
-// Serves an extended request whose segments may go to different servers. The request changes
-// servers only after the previous one has answered everything without an error.
+// Serves an extended request whose parts (segments) may go to different servers. The request
+// changes servers only after the previous one has answered everything without an error.
 
 /// The connection that now serves the request, and whether a segment had arrived. `link` is null if
 /// the rest of the request is dropped and the client has received an error.

@@ -21,7 +21,8 @@ task<bool> finish_internal(internal_query_access session, server_link& link, que
     bool can_continue = pump_internal(session, link);
     while (can_continue && !link.ledger.is_idle()) {
         client.note(co_await client.wait());
-        // A client that has gone is no reason to give up the connection.
+        // If the client has disconnected, give the query another second, so that the server
+        // connection stays reusable.
         if (client.is_served && client.is_gone && !grace)
             client.home.loop.arm(grace.emplace(client.events, event_pause),
                                  std::chrono::seconds{1});

@@ -14,8 +14,9 @@ struct loss_situation {
     bool is_main = false;  ///< The connection took the session's writes, not only reads.
     bool has_unmovable_state = false;  ///< The session had state there that cannot be replayed.
     bool is_terminated_by_admin =
-        false;                       ///< Only this connection was terminated; the server is up.
-    bool in_transaction = false;     ///< Before or after the statement.
+        false;  ///< Only this connection was terminated; the server is up.
+    /// A transaction block was open before or after the statement.
+    bool in_transaction = false;
     bool may_be_committed = false;   ///< All or part of the request may have committed.
     std::string_view why_unknown{};  ///< Why resolve_commits could not determine the outcome.
 };

@@ -205,7 +205,7 @@ bool on_parameter(reply_access session, server_link& link, std::span<const std::
     const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
     if (session.work().own.is_at_work || is_internal_reply) return false;
     session.client().note_parameter(parameter->name, parameter->value);
-    session.transaction().require_primary();  // to report the value after the transaction
+    session.transaction().require_primary();  // it reports the setting at transaction end
     session.work().commit.has_reported_parameter = true;
     if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
         parameter->name == "IntervalStyle")

@@ -16,7 +16,7 @@ bool pump_connection(internal_query_access session, server_link& link, Feed feed
 {
     auto& client = session.client();
     auto& work = session.work();
-    // A hung server sends nothing, so rely on the cluster view.
+    // A hung server sends nothing, so rely on the health check's result.
     if (link.residue.has(residue::lost) || session.lease().is_dead(link)) return false;
     for (int round = 0;; ++round) {
         if (!link.flush()) return false;

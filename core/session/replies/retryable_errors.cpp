@@ -27,7 +27,7 @@ void remember_refused(const client& client, const session_record& record, const 
             if (each.type == 'E' && each.statement)
                 remember_write(client, record, each.statement->text);
         }
-        // The Execute may have been in an earlier segment.
+        // The Execute may have been in an earlier part of the request.
         if (const auto* const unnamed = work.portals.find({}))
             remember_writes(client, record, {unnamed->statement});
     }
@@ -103,7 +103,8 @@ void report_missing_portal(client& client, const session_record& record, unit_at
     const auto lost = work.portals.lost_statements(!work.now.is_query());
     if (lost.empty()) return report_cursor_on_standby(client, record, work, primary, fields);
     const auto& loss = work.portals.last_loss();
-    // On a standby, a long export would meet the same conflict at each retry.
+    // On a standby, a long export would meet the same conflict at each retry, so send its
+    // statements to the primary from now on.
     if (loss.is_recovery_conflict) remember_writes(client, record, lost);
     auto error = rolled_back_error(loss.node);
     error.message = fmt::format("portal on server {} was lost", loss.node);

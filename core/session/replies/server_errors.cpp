@@ -83,7 +83,7 @@ void note_names_before_failure(reply_access session, const protocol::step& reply
     const auto is_named = [&text](const routing::assignment& each) {
         return text.find(each.name) != std::string::npos;
     };
-    // The value distinguishes several calls for one setting.
+    // The rejected value in the message distinguishes several set_config() calls for one setting.
     const auto value = fmt::format("'{}'", last_quoted(message).value_or(""));
     auto failed = std::ranges::find_if(all, [&](const routing::assignment& each) {
         return is_named(each) && each.sql.find(value) != std::string::npos;

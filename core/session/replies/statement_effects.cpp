@@ -106,7 +106,8 @@ void apply_effects(reply_access session, server_link& link, const routing::state
     case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
     case statement_kind::load: makes_state = true; break;
     case statement_kind::prepare:
-        // A Bind and Execute of the prepared statement have the same facts, but another tag.
+        // A Bind and Execute of the prepared statement have the same analysis, but another command
+        // tag.
         if (tag == "PREPARE") note_prepared(session.client(), record, link, facts.name, text);
         break;
     case statement_kind::execute:

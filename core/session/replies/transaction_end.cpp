@@ -69,7 +69,7 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
     const transaction_outcome outcome{.status = status,
                                       .has_ended = status == 'I' || work.now.has_ended_transaction,
                                       .is_main = is_main};
-    // This comes first, because the review of the catalog may widen the published writes.
+    // Publish the writes for causal reads first, because end_for_catalog() may widen them.
     if (outcome.has_ended || record.tracker.unit_may_commit())
         end_for_causal_reads(session, outcome);
     // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.

@@ -12,8 +12,9 @@ using runtime::task;
 
 namespace {
 
-/// Cached facts showed that the transaction only read. After DDL that bypassed pgtorii they may
-/// have been outdated, and a function or view may have written. Returns true if they were current.
+/// Cached catalog facts showed that the transaction only read. After DDL that bypassed pgtorii they
+/// may have been outdated, and a function or view may have written. Returns true if they were
+/// current.
 task<bool> confirm_facts(replay_access session)
 {
     auto& client = session.client();
@@ -89,7 +90,8 @@ task<bool> resume_displaced(replay_access session, server_link& link)
 {
     if (!co_await confirm_facts(session) || !co_await replay_transaction(session, link))
         co_return false;
-    // The level may come from the defaults of the role or the database.
+    // Ask for the isolation level, because it may come from the defaults of the role or the
+    // database.
     const auto sql = session.work().reads.savepoint_statements() + "SHOW transaction_isolation";
     if (!co_await run_internal(session, link, sql)) co_return false;
     const auto& level = session.work().own.value;

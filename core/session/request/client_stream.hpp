@@ -72,8 +72,8 @@ public:
     {
         return scanned_ > 0 && scanned_ == buffered;
     }
-    /// A client that pauses may be waiting for an error, so the messages received so far become a
-    /// segment.
+    /// A client that pauses may be waiting for an error, so the messages received so far are served
+    /// without the rest of the request.
     void note_client_pause(bool has_client_paused) { has_client_paused_ = has_client_paused; }
 
     /// Discards the next `bytes` of input.

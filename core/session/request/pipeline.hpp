@@ -28,8 +28,10 @@ struct queued_request {
     std::string messages;                ///< As the client has sent them.
     std::vector<request_message> items;  ///< Empty for a Query.
     routing::query_facts_ptr facts;
+    /// Its possible effects.
     routing::verdict verdict;
     routing::decision choice;
+    /// The state of its routing, restored when it becomes the current request.
     routing_state way;
     request_effect effect = request_effect::read;
 

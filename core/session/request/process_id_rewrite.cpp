@@ -72,7 +72,8 @@ private:
         return found == arguments_.sessions.end() ? nullptr : &found->second;
     }
 
-    /// The ELSE branch keeps the name of the column and the types of the parameters.
+    /// Replaces the SQL expression `old` by `value`. The unused ELSE branch keeps the name of the
+    /// column and the types of the parameters.
     void replace(std::string_view old, std::string_view value)
     {
         edits_.try_emplace(
@@ -88,8 +89,9 @@ private:
         if (!target || !timeout || (call.is_by_view && named != target->id)) return;
         if (target->id == options_.own_id) return replace(call.process.text, own_backend_pid);
         if (call.is_by_view) {
-            // Without further conditions, any one row can stand for the session.
-            // Its idle process here does not describe a statement that runs on another server.
+            // The process ID comes from pg_stat_activity. Without further conditions, any one row
+            // can stand for the target session. Its idle process on this server does not describe a
+            // statement that runs on another server.
             const bool is_elsewhere =
                 target->active_node >= 0 && target->active_node != options_.node;
             const auto pid = is_elsewhere ? 0 : target->backend_pid(options_.node);
@@ -108,7 +110,8 @@ private:
                 " CAST(CASE WHEN {0} THEN {1} WHEN {2}{3} THEN false ELSE {2}{4} END AS boolean)",
                 permission, value, function, id, arguments);
         };
-        // Drop the client's arguments from a Query, because they could raise the same warning.
+        // Drop the client's arguments from a Query, because they could raise the "unknown PID"
+        // warning that confirms the permission.
         const bool is_confirmed_by_warning = options_.has_successor && uses_.has_only_calls &&
                                              uses_.signals.size() == 1 &&
                                              uses_.backend_pid_calls.empty();
@@ -129,7 +132,8 @@ private:
         const auto* const target = session_of(filter.process);
         if (!target || arguments_.value_of(filter.process) != target->id) return;
         if (target->id == options_.own_id) return replace(filter.process.text, own_backend_pid);
-        // The process may serve another client by the time a signal would reach it.
+        // The process may serve another client by the time a signal would reach it, so do not
+        // select it for one.
         const auto pid = target->backend_pid(options_.node);
         if (pid != 0 && (filter.excludes || !uses_.may_signal))
             replace(filter.process.text, std::to_string(pid));

@@ -30,7 +30,7 @@ struct process_id_state {
     };
 
     std::map<std::uint32_t, inquiry_ptr> lookups;  ///< By session ID, until the statement is sent.
-    /// The key is the portal's private copy of its statement.
+    /// The portals that use process IDs, by each portal's private copy of its statement.
     std::map<std::weak_ptr<const prepared_statement>, bound_portal, std::owner_less<>> portals;
     std::map<std::size_t, std::vector<planned_signal>> query_signals;  ///< By statement index.
     std::vector<sent_signal> sent;

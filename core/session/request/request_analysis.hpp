@@ -18,6 +18,7 @@ namespace pgtorii::core {
 struct request_message {
     char type = 0;
     std::uint32_t offset = 0;
+    /// The length of the message, including its header.
     std::uint32_t total = 0;
     std::uint32_t max_rows = 0;
     std::uint32_t function = 0;     ///< The function OID of a FunctionCall.
@@ -26,7 +27,8 @@ struct request_message {
     std::uint32_t portal_hash = 0;  ///< The hash of the portal's name; zero for the unnamed portal.
     /// Why this message goes to the primary, where that may differ from the reason of its route.
     std::optional<routing::reason> reason;
-    bool is_after_executes = false;  ///< Its segment has no later Execute.
+    /// No Execute follows among the messages that are routed together with this one.
+    bool is_after_executes = false;
     bool names_portal = false;
     bool is_lost_portal = false;  ///< The message uses the unnamed portal, which is not open.
     bool is_broken = false;       ///< The message is malformed, and the server will reject it.
@@ -81,7 +83,8 @@ constexpr bool depends_on_session_state(char type)
     return type == 'P' || type == 'B' || type == 'D' || type == 'Q';
 }
 
-/// The routing state of the current request or segment.
+/// The routing state of the current request, or of its current segment (the part that goes to one
+/// node).
 struct routing_state {
     routing::reason reason = routing::reason::read_balanced;
     /// The revision of the catalog cache when the request or segment began.
@@ -101,7 +104,7 @@ struct routing_state {
     bool sends_deferred_begin =
         false;                         ///< A deferred BEGIN may go to the primary with the request.
     bool is_single_statement = false;  ///< [Parse] Bind [Describe] Execute Sync.
-    bool is_command = false;           ///< pgtorii answers this segment itself.
+    bool is_command = false;           ///< pgtorii answers these messages itself.
     /// The last statement found to be a plain read, which needs no bookkeeping in the session.
     /// Reset after a wait. The pointer is only compared, never dereferenced.
     const routing::query_facts* plain_read = nullptr;

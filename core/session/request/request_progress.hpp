@@ -63,7 +63,7 @@ public:
     /// Nothing more is sent. Returns whether the client has more of the request to send.
     bool stop_sending() { return std::exchange(phase_, phase::complete) != phase::complete; }
 
-    /// The node that serves the current segment, or -1.
+    /// The node that serves the current part of the request, or -1.
     int node() const { return node_; }
     void send_to(int node)
     {
@@ -152,7 +152,7 @@ private:
     bool has_pending_state_change_ = false;
     bool has_failed_ = false;
     bool has_failed_on_main_ = false;
-    // One instruction tests all of these.
+    // These are bit-fields, so that one instruction can test them all.
     bool awaits_abort_ : 1 = false;
     bool awaits_catalog_check_ : 1 = false;
     bool has_signaled_ : 1 = false;

@@ -12,7 +12,8 @@ struct error_source {
     std::string_view routine_prefix;
 };
 
-/// Source: PostgreSQL, the errors that depend on RecoveryInProgress().
+/// Errors that only a standby raises. Source: PostgreSQL, the errors that depend on
+/// RecoveryInProgress().
 constexpr auto recovery_refusals = std::to_array<error_source>({
     {"25006", ""},
     // Unlogged tables
@@ -49,7 +50,8 @@ constexpr auto recovery_refusals = std::to_array<error_source>({
 
 standby_error classify_standby_error(std::string_view sqlstate, std::string_view routine)
 {
-    // On a standby, only WAL replay takes table locks that can block a read.
+    // On a standby, only WAL replay takes table locks that can block a read, so a deadlock (40P01)
+    // is a recovery conflict too.
     if (sqlstate == "40001" || sqlstate == "40P01" || sqlstate == "57P04")
         return standby_error::conflict;
     const bool is_refusal = std::ranges::any_of(recovery_refusals, [&](const error_source& each) {

@@ -19,9 +19,10 @@ public:
     void add(ha::causal_board& board, std::size_t database, const routing::verdict& verdict);
     void add_all() { writes_all_tables_ = true; }
     bool is_empty() const { return !writes_all_tables_ && buckets_.empty(); }
-    /// Returns the ticket of a commit that has happened, or may have.
+    /// Publishes the written tables after a commit that has happened, or may have. Returns the
+    /// logical timestamp that a standby must replay to show it.
     std::uint64_t publish(ha::causal_board& board) const;
-    /// Requires that the transaction's DDL has been reported to the catalog cache.
+    /// Empties the set. Requires that the transaction's DDL has been reported to the catalog cache.
     void clear()
     {
         buckets_.clear();

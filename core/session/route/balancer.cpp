@@ -18,7 +18,7 @@ const config::redirect_list::entry* redirect_of(const client& client)
 }
 
 /// Returns the standby that has a part of the open transaction or request, or -1. It serves all
-/// further reads, which may share a segment with a message for one of its portals.
+/// further reads, which may arrive together with a message for one of its portals.
 int joined_standby(routing_access session)
 {
     if (!session.transaction().is_open()) return -1;
@@ -198,13 +198,14 @@ std::optional<clock::duration> least_lag(routing_access session, bool counts_pre
     return least;
 }
 
-/// With causal_reads = cluster no standby is current without a wait, so the weights do not matter.
+/// With causal_reads = cluster no standby is known to be current without a new reading of the LSNs.
+/// Returns true if the read waits for that, whatever the weights.
 bool waits_for_sample(routing_access session)
 {
     auto& board = session.cluster().causal;
     const auto ticket = session.work().way.needed_ticket;
     const auto primary = board.primary();
-    // Even a slow standby serves the read if the sample shows no new commit.
+    // Even a slow standby serves the read if the primary's next reading shows no new commit.
     const auto lag = least_lag(session, primary.ticket >= ticket);
     if (!lag) return false;
     const bool waits =
@@ -259,8 +260,8 @@ bool choose_read_node(routing_access session)
 bool waits_for_replay(routing_access session)
 {
     if (session.causal().is_cluster_wide()) return waits_for_sample(session);
-    // A ticket taken before a reload turned off causal_reads = cluster may not have been issued
-    // yet.
+    // A logical timestamp (ticket) reserved before a reload turned off causal_reads = cluster may
+    // not have been issued yet.
     session.cluster().causal.issue(session.work().way.needed_ticket);
     const auto& settings = *session.client().settings;
     const auto& cluster = session.cluster();

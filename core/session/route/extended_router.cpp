@@ -58,7 +58,8 @@ place destination_of_bind(routing_access session, const request_message& bind, b
     return {.what = place::kind::main, .why = {target::primary, why}};
 }
 
-/// A failed transaction accepts Close, and the Bind of a statement that ends the failure.
+/// Returns true for what a failed transaction accepts: Close, and the Bind of a statement that ends
+/// the failure.
 bool is_allowed_after_failure(const request_message& item)
 {
     if (item.type != 'B' || !item.statement || !item.statement->facts) return item.type == 'C';
@@ -172,8 +173,8 @@ place read_segment(routing_access session, unit& request, bool& has_work)
     return destination;
 }
 
-/// Gives each Execute in a segment for the primary the reason of its Bind, for the statistics. A
-/// read that could be balanced follows the other statements of its request.
+/// Gives each Execute that goes to the primary the routing reason of its Bind, for the statistics.
+/// A read that could be balanced follows the other statements of its request.
 void assign_execute_reasons(unit_at_work& work, bool is_first)
 {
     const bool has_others = (!is_first && work.now.has_executed) ||
@@ -214,7 +215,8 @@ unit_route route_extended(routing_access session, unit& request)
         return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
     });
     if (is_first && runs_code) require_sql_prepared_statements(session.record(), work);
-    // An oversized message, or one outside the extended protocol, is left to the next segment.
+    // An oversized message, or one outside the extended protocol, is routed separately, after these
+    // messages.
     if (request.bytes > 0) request.is_whole = true;
     work.way.has_end = is_first && request.has_end;
     unit_route route;
@@ -232,7 +234,7 @@ unit_route route_extended(routing_access session, unit& request)
         route = resolve(session, where.why);
     }
     if (must_wait(session, route)) {
-        // The segment is decoded again after the wait, so undo its changes.
+        // The messages are decoded again after the wait, so undo their changes.
         work.portals.rewind();
         work.names.rewind();
     }

@@ -5,7 +5,8 @@
 
 namespace pgtorii::core {
 
-// Chooses the node for each segment of an extended request.
+// Chooses the node for each segment of an extended request: a run of messages that one node can
+// serve.
 
 /// Decodes a segment into unit_at_work::items and routes it to one node, which is a standby only
 /// if every statement allows that. Cuts the segment where a single node cannot serve it.

@@ -8,8 +8,9 @@
 
 namespace pgtorii::core {
 
-/// Starts the routing of a new request. Its later segments, and routing after a wait, go on from
-/// there. `ahead_bytes` is the size of a request that is sent ahead.
+/// Starts the routing of a new request. Its later segments (parts for one node), and routing after
+/// a wait, go on from there. `ahead_bytes` is the size of a pipelined request that follows the
+/// current one.
 inline void begin_routing(routing_access session, std::size_t ahead_bytes = 0)
 {
     auto& way = session.work().way;

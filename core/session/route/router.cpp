@@ -18,14 +18,15 @@ using routing::target;
 
 namespace {
 
-/// Returns the causal ticket that a standby must have replayed to run a statement.
+/// Returns the logical timestamp (ticket) that a standby must have replayed to run a statement.
 std::uint64_t ticket_needed_by(routing_access session, const routing::query_facts& text,
                                const routing::query_facts_ptr& prepared,
                                const routing::catalog_facts* catalog)
 {
     const auto& first = text.first();
     if (first.destination != routing::destination::balanced && !prepared) return 0;
-    // The facts do not cover the arguments of EXECUTE, or a query that is given as a string.
+    // The catalog's list of tables does not cover the arguments of EXECUTE, or a query that is
+    // given as a string.
     const auto& run = prepared ? routing::content_of(prepared)->first() : first;
     const bool has_all_tables = !run.runs_texts && !run.effects_unknown &&
                                 (!prepared || routing::has_no_catalog_names(text)) &&
@@ -67,7 +68,8 @@ routing::session_traits traits_for(routing_access session, const routing::query_
                          settings.pin_unknown_functions != config::unknown_function_policy::trust;
     traits.prepared = prepared.get();
     traits.catalog = catalog_of(session, facts, prepared);
-    // One node runs all statements of a segment, perhaps with one snapshot.
+    // Statements that are routed together run on one node, perhaps with one snapshot, so it must
+    // have replayed what any of them needs.
     if (session.causal().is_on())
         work.way.needed_ticket = std::max(
             work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, traits.catalog));

@@ -31,7 +31,8 @@ bool has_standby_to_check(const transaction& transaction, const lease& lease);
 bool must_check_state(analysis_access session, const unit_route& route);
 /// Returns true if the route may change after a state check, catalog lookup or wait for a standby.
 bool must_wait(routing_access session, const unit_route& route);
-/// Returns true for an EXPLAIN (ROUTE) that must be answered although facts are still missing.
+/// Returns true for an EXPLAIN (ROUTE) that must be answered although catalog facts are still
+/// missing.
 bool must_answer_locally(const unit_at_work& work, const unit_route& route);
 /// Returns true if the transaction has failed, and no earlier message of the request can end it.
 /// Only the primary is sure to know of the failure: a standby would keep running its portals.

@@ -217,7 +217,8 @@ void note_execute(send_access session, server_link& link, const request_message&
     if (changes_session_state(session.record(), item)) work.now.sent_state_change();
 }
 
-/// Returns false if the Query is to be sent as it is.
+/// Sends a Query with its process IDs translated for the server. Returns false, and sends nothing,
+/// if it needs no translation.
 [[gnu::noinline]] bool send_rewritten_query(send_access session, server_link& link,
                                             std::span<const std::byte> bytes)
 {
@@ -268,7 +269,8 @@ void note_sent(send_access session, server_link& link, const routing::query_fact
         session.transaction().note_write();
         return;
     }
-    // These have no effects of their own, but COMMIT starts the invalidation of cached results.
+    // BEGIN, COMMIT and ROLLBACK have no effects of their own, except that COMMIT starts the
+    // invalidation of cached results.
     if (facts->is_self_contained && !session.cluster().cache &&
         routing::begins_or_ends(facts->first())) {
         session.record().tracker.sent(*facts, *session.client().rules());

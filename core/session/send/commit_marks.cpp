@@ -17,7 +17,8 @@ bool is_plain_commit(const routing::query_facts& text)
     return !text.is_multi() && text.first().kind == statement_kind::commit && !text.first().chain;
 }
 
-/// Parse would accept a parameter, for which a Query gets error 42P02.
+/// Returns true if the SQL has a parameter such as $1. Parse would accept that, while a Query gets
+/// error 42P02.
 bool has_parameter(std::string_view sql)
 {
     if (sql.find('$') == std::string_view::npos) return false;
@@ -28,7 +29,8 @@ bool has_parameter(std::string_view sql)
     return false;
 }
 
-/// Asks the tracker what must precede a COMMIT, or else the end of the request.
+/// Returns whether the transaction ID query of resolve_commits must precede a COMMIT, or else the
+/// end of the request.
 commit_tracker::step next_step(send_access session, const server_link& link, bool is_commit)
 {
     auto& commit = session.work().commit;

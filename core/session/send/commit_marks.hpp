@@ -18,8 +18,9 @@ void track_statements(send_access session, const routing::query_facts& text);
 bool mark_before_message(send_access session, server_link& link, const request_message& item,
                          std::span<const std::byte> before);
 
-/// If a Query needs a mark, sends both and returns true. The text goes by the extended protocol,
-/// because a Query commits before its result is sent, and has no place for a mark.
+/// If a Query needs a mark (the transaction ID query), sends both and returns true. The text goes
+/// by the extended protocol, because a Query commits before its result is sent, and has no place
+/// for a mark.
 bool send_marked_query(send_access session, server_link& link, std::span<const std::byte> query);
 
 }  // namespace pgtorii::core

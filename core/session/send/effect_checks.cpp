@@ -14,8 +14,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns the statement names of the effect check and of the first query of the session state
-/// check.
+/// Returns the statement names of the check for catalog changes and of the first query of the
+/// session state check.
 const std::array<std::string, 2>& check_names()
 {
     static const std::array names{fmt::format("{}effects", catalog_statement_prefix),
@@ -59,7 +59,8 @@ void add_effect_check(session_home& home, server_link& link, std::span<const std
         append_prepared_query(home, link, names.front(), routing::queries::effect_check, tag);
 }
 
-/// Returns true if the effect check will follow the current request. After known DDL it does not.
+/// Returns true if a check for catalog changes will follow the current request. After known DDL it
+/// does not.
 bool expects_effect_check(analysis_access session)
 {
     const auto& work = session.work();
@@ -118,7 +119,8 @@ void queue_counter_baseline(analysis_access session, server_link& link)
         return;
     link.is_corked = true;
     if (link.catalog_counters.loses_reported_rows()) {
-        // A report that is due is sent after the next transaction. Let that be an empty one.
+        // The backend sends a statistics report that is due after the next transaction. Let that be
+        // an empty one.
         append_internal_statement(session.home(), link, "SELECT WHERE false", baseline_tag);
         send_internal_sync(session.home(), link);
     }

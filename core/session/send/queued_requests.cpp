@@ -59,8 +59,8 @@ const queued_request& resume_queued(send_access session, server_link& link)
     work.now.send_to(link.node());
     if (session.client().catalog().has_changed_since(work.way.catalog_revision))
         link.residue.add(residue::hidden_settings);
-    // A discard can be due here only if catalog facts have expired since the request was sent.
-    // Leave it to the next request.
+    // DISCARD SEQUENCES can be due here only if catalog facts have expired since the request was
+    // sent. Leave it to the next request.
     if (work.facts.get() != work.way.plain_read &&
         must_discard_sequences(session, link, work.facts))
         link.residue.add(residue::foreign_sequences);

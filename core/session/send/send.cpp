@@ -144,7 +144,7 @@ void send_request(send_access session, server_link& link, const unit& request)
     if (is_new) transaction.enter_request(main);
     work.now.send_to(link.node());
     // The request has waited, and was analyzed with older catalog facts than the connection's last
-    // reset assumes.
+    // reset assumes. It may leave unnoticed settings, so the next client needs another reset.
     if (session.client().catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();

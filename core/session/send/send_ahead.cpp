@@ -188,7 +188,8 @@ bool begin_pipeline(local_answer_access session, const server_link& link, const 
         current.type == unit::kind::query || (current.has_end && runs_one_statement(work));
     if (!is_single || !current.is_whole || !can_pipeline(session.client(), *work.facts))
         return false;
-    // The client does not expect a deferred BEGIN or a replayed Parse to fail.
+    // The client does not expect a deferred BEGIN or a replayed Parse to fail, so nothing is
+    // pipelined after them.
     const bool has_replayed = !replaces_unnamed(work.items) && work.parses.size() > 0;
     if (work.now.has_sent_deferred_begin || has_replayed || work.retry_buffer.is_retrying() ||
         session.transaction().status() == 'E')
@@ -350,7 +351,8 @@ void send_ahead(local_answer_access session, server_link& link, const unit& curr
         (pipeline.has_expired(session.home().loop.now()) ||
          (lease.shares_connections() && !pipeline.is_in_block() && lease.has_waiting_clients())))
         return pipeline.close();
-    // The limits of the pipeline bound the output. The relay sends it.
+    // The requests collect in the connection's output buffer, up to the pipeline's limits. relay()
+    // sends them.
     while (pipeline.has_room() && send_next(session, link)) {
     }
 }

@@ -207,7 +207,8 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
             if (last.what == opening::outcome::ready) co_return last;
             const bool can_continue = may_try_another(link, last);
             lease_.drop(link);
-            // A standby that lags may lack the role, its password or the database.
+            // A standby that lags may lack the role, its password or the database. If the primary
+            // has no free connection, report that instead of the standby's rejection.
             if (is_settled && last.error.sqlstate == "53300") primary_full = last.error;
             if (!is_settled && primary_full && last.what == opening::outcome::refused)
                 last.error = *primary_full;

@@ -57,7 +57,7 @@ task<> client_login::log_in_for_verification()
     const bool has_slot = lease_.has_primary_slot() || lease_.has_extra_slot();
     auto new_connection = has_slot ? links.make(client_.pool, node) : nullptr;
     if (!new_connection) {
-        links.retire(*client_.pool);  // the login waits for a slot
+        links.retire(*client_.pool);  // forces a full login, which waits for a slot
         co_return lease_.release_pool_slots();
     }
     const auto login_pool = client_.pool;
@@ -67,7 +67,8 @@ task<> client_login::log_in_for_verification()
     const auto outcome = co_await lease_.open(link, {});
     timeout_.stop();
     timeout_.start(client_.settings->authentication_timeout);
-    // With changed defaults, the login has led to another pool.
+    // Stop trusting the cached login if changed defaults have led to another pool, or if the server
+    // has not asked for the password.
     if (client_.pool != login_pool ||
         (outcome.what == opening::outcome::ready && !outcome.is_proven))
         links.retire(*client_.pool);

@@ -79,7 +79,8 @@ void cluster_context::publish(ha::cluster_view_ptr new_view)
     if (view->primary != new_view->primary ||
         !std::ranges::equal(view->nodes, new_view->nodes, {}, capacity, capacity))
         note_balance_change();
-    // The next server with this node ID may have replayed less.
+    // The next server with this node ID may have replayed less, so forget what a lost node had
+    // replayed.
     for (const auto& node : view->nodes) {
         if (!node.is_valid() || new_view->is_valid(node.id, node.generation_min)) continue;
         if (cache) cache->replayed_ticket(loop.index(), node.id) = 0;
@@ -106,7 +107,8 @@ void cluster_context::publish(paused_databases now_paused)
 bool cluster_context::has_replayed(int node, std::uint64_t ticket) const
 {
     if (ticket == 0 || node == view->primary) return true;
-    // Behind a reader endpoint, the sampler may have reached another server than the session would.
+    // Behind a reader endpoint, the LSN may have been read from another server than the session
+    // would reach.
     if (!view->is_valid(node) || view->nodes[static_cast<std::size_t>(node)].may_be_several)
         return false;
     if (causal.has_replayed(node, ticket)) return true;

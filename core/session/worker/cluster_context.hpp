@@ -50,7 +50,8 @@ struct cluster_services {
     std::atomic<std::uint32_t>& iteration_count;
     /// Probes a node now, because a connection to it failed or was lost.
     std::function<void(int node)> request_health_check;
-    /// See ha::monitor::was_absent().
+    /// Returns whether a health check since `since` has found the server unavailable, or nullopt if
+    /// that is not known yet.
     std::function<std::optional<bool>(int node, clock::time_point since)> was_absent =
         [](int, clock::time_point) { return false; };
     /// Reports that the server ended a connection with 57P01 or 57P02.
@@ -111,10 +112,11 @@ public:
     void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }
     void publish(ha::cluster_view_ptr new_view);
     void publish(paused_databases now_paused);
-    /// Returns true if a node is known to show all commits that precede a causal ticket.
+    /// Returns true if a node is known to show all commits that precede a logical timestamp
+    /// (`ticket`).
     bool has_replayed(int node, std::uint64_t ticket) const;
-    /// Sends event_causal to the session once, when a standby advances or the view changes. The
-    /// session must test its condition again before it waits.
+    /// Sends event_causal to the session once, when a standby advances or the cluster's state
+    /// changes. The session must test its condition again before it waits.
     void add_causal_waiter(std::uint64_t session);
     /// Wakes the sessions that wait for a standby, after new WAL positions have been read.
     void on_causal_sample();

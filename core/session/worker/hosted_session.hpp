@@ -41,7 +41,7 @@ enum session_event : std::uint32_t {
     event_evicted = 524288,  // client_idle_limit_in_recovery has passed
     event_stop = 1048576,    // with event_end: running statements are canceled
     event_notification = 2097152,
-    event_deferred = 4194304,  // unit_at_work::deferral_limit has passed
+    event_deferred = 4194304,  // a postponed BEGIN, keepalive or state check is due
 };
 
 /// The condition on a node that an administrator's command waits for.
