@@ -44,6 +44,7 @@ public:
 
 private:
     void on_signal(signal_request request, int signal_number);
+    /// Applies reloaded settings and TLS contexts.
     runtime::awaitable<ha::outcome> install(settings_ptr settings,
                                             std::optional<runtime::tls_contexts> tls);
     // Periodically logs how many repeated messages were suppressed.

@@ -65,7 +65,8 @@ std::vector<std::string_view> pcp_strings(std::string_view body)
 std::string pcp_digest(std::string_view stored, std::string_view user, std::string_view salt)
 {
     if (salt.size() != salt_bytes) return {};
-    // PostgreSQL's response with the stored hash in place of the password, and without its prefix.
+    // This is PostgreSQL's MD5 response, with the stored hash as the password and without the "md5"
+    // prefix.
     const auto response = md5_response(user, stored, as_byte_span(salt).first<salt_bytes>());
     return response ? response->substr(md5_prefix_bytes) : std::string{};
 }

@@ -49,7 +49,8 @@ std::string quoted_setting(std::string_view name)
     return quoted + '"';
 }
 
-/// SET quotes each item of a list of names, so the list has to be taken apart for it.
+/// Returns the items of a list of names as separate string literals, because SET would quote the
+/// whole list as one name.
 std::string list_constants(std::string_view value)
 {
     std::string constants;

@@ -27,15 +27,16 @@ bool has_setting(setting_list settings, std::string_view name)
     return std::ranges::find(settings, name, &recorded_setting::name) != settings.end();
 }
 
-/// A value may become a constant in a cached plan: that of a custom setting through an IMMUTABLE
-/// function, the time zone and the date style through a literal.
+/// Whether the setting's value may become a constant in a cached plan: a custom setting through an
+/// IMMUTABLE function, the time zone and the date style through a literal.
 bool may_be_in_plans(const recorded_setting& each)
 {
     return each.name.find('.') != std::string::npos || each.name == "timezone" ||
            each.name == "datestyle";
 }
 
-/// These overwrite each other, so their order matters.
+/// Whether this is SET SESSION CHARACTERISTICS or a default_transaction_* setting. The two
+/// overwrite each other, so their order matters.
 bool is_characteristic(const recorded_setting& each)
 {
     return each.name.starts_with(characteristics) || each.name.starts_with("default_transaction_");
@@ -51,7 +52,8 @@ std::vector<std::string_view> statements_where(setting_list settings,
     return statements;
 }
 
-/// Returns true if each statement alone determines the value of its setting.
+/// Returns true if each statement alone determines the value of its setting, whatever the encoding
+/// and escape rules. The name "*" stands for unknown settings.
 bool are_values_evident(setting_list settings)
 {
     const bool has_encoding = has_setting(settings, "client_encoding");
@@ -131,7 +133,8 @@ std::optional<std::vector<std::string>> change_differing(setting_list existing, 
     return statements;
 }
 
-/// Adds to the settings of the connection if `wanted` begins with them, and otherwise resets them.
+/// Returns the statements that turn `existing` into `wanted`: only the additional ones if `wanted`
+/// begins with `existing` (`is_prefix`), otherwise a reset and all of `wanted`.
 std::vector<std::string> replay_in_order(setting_list existing, setting_list wanted, bool is_prefix)
 {
     std::vector<std::string> statements;

@@ -53,8 +53,8 @@ std::vector<std::string> session_settings::statements_after(std::uint64_t versio
 
 std::vector<std::string> session_settings::recorded_namespace() const
 {
-    // A RESET needs no statement: a new connection has the default, and the record no longer has
-    // the earlier SET.
+    // Collect the settings that affect name lookup. A RESET needs no statement: a new connection
+    // has the default, and the earlier SET is no longer recorded.
     std::vector<const entry*> deciding;
     for (const auto& [name, each] : kept().entries) {
         if (routing::is_namespace_setting(name) && !each.is_reset) deciding.push_back(&each);
@@ -132,7 +132,8 @@ const session_settings::link_settings_ptr& session_settings::link_settings()
             last.search_path = sql;
             go(*made, at, last);
         } else {
-            // SET SESSION CHARACTERISTICS also sets default_transaction_*.
+            // SET SESSION CHARACTERISTICS also sets default_transaction_*, so a later RESET of such
+            // a setting must be replayed.
             const bool ends_characteristics =
                 each->is_reset && name->starts_with("default_transaction_") &&
                 std::ranges::any_of(*made, [](const setting& earlier) {

@@ -46,7 +46,7 @@ void latency_histogram::halve()
 void query_counts::extend(execution_kind kind, clock::duration earlier, std::uint64_t row_count,
                           clock::duration time, bool has_failed)
 {
-    // A reset or an eviction may have removed the execution.
+    // Take back the earlier count of this execution, unless a reset or an eviction has removed it.
     if (auto& counted = executions[static_cast<std::size_t>(kind)]; counted > 0) --counted;
     times.remove(earlier);
     add(has_failed ? execution_kind::error : kind, row_count, earlier + time);

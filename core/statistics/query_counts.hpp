@@ -32,7 +32,7 @@ public:
 private:
     static constexpr int unit_bits = 12;
     static constexpr std::size_t bucket_count = 112;  // up to 73 minutes
-    /// The sum of two counts must fit.
+    /// Low enough that adding two histograms cannot overflow a bucket.
     static constexpr std::uint32_t count_max = 0x7fff'ffff;
 
     static std::size_t bucket_of(std::chrono::nanoseconds time)

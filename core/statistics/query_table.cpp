@@ -53,7 +53,7 @@ query_table::handle query_table::insert(key wanted, query_identity identity, clo
     const auto bytes = bytes_of(identity);
     if (bytes_ + bytes > bytes_max_ && bytes <= bytes_max_ && now != stuck_at_) {
         age(now);
-        // An eviction pass reads all entries, so it frees an eighth of the table at once.
+        // An eviction pass reads all entries, so make it rare by freeing an eighth of the table.
         evict_down_to((bytes_max_ - bytes) / 8 * 7);
         if (bytes_ + bytes > bytes_max_) stuck_at_ = now;
     }
@@ -70,7 +70,8 @@ query_table::handle query_table::insert(key wanted, query_identity identity, clo
 
 void query_table::age(clock::time_point now)
 {
-    // It is not known when the cost since the last pass arose, so at most half of it decays.
+    // Decay each entry's cost by the time since the last call, but by half at most, because some of
+    // the cost may be recent.
     const auto halvings = std::min((now - std::exchange(aged_at_, now)) / cost_half_life, 1.0);
     const auto lost_share = 1 - std::exp2(-halvings);
     for (auto& [id, each] : entries_) {

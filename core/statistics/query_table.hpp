@@ -71,6 +71,7 @@ private:
         return handle{&used};
     }
     static std::size_t bytes_of(const query_identity& identity);
+    /// Decays the cost of all entries, so that old activity protects them less from eviction.
     void age(clock::time_point now);
     void evict_down_to(std::size_t bytes);
 

@@ -35,7 +35,7 @@ statement_timer::part statement_timer::part_of_execute(std::uint32_t portal, boo
     if (std::ranges::count(fetched_portals_, portal, &fetched_portal::name) > 0)
         return part::later_fetch;
     if (!has_row_limit) return part::whole;
-    // Portals that end with their transaction are never closed.
+    // Bound the list: a portal that ends with its transaction gets no Close that would remove it.
     if (fetched_portals_.size() == kept_count_max) fetched_portals_.erase(fetched_portals_.begin());
     fetched_portals_.push_back({.name = portal});
     return part::first_fetch;
@@ -131,7 +131,8 @@ void statement_timer::record()
         began_at_ = answered_at_;
     }
     recorded_count_ = answered_count_;
-    // A pipeline without an end must not grow the list.
+    // Erase the recorded statements once they fill half the list, so that an endless pipeline does
+    // not grow it.
     if (2 * recorded_count_ < statements_.size()) return;
     statements_.erase(statements_.begin(),
                       statements_.begin() + static_cast<std::ptrdiff_t>(recorded_count_));

@@ -30,7 +30,7 @@ public:
         bind,
     };
     struct statement {
-        query_table::handle entry;  ///< Null if it is not counted.
+        query_table::handle entry;  ///< Its statistics; null if it is not counted.
         std::uint64_t rows = 0;     ///< Until the completion: the row limit of the Execute.
         routing::statement_kind kind = routing::statement_kind::unparsed;
         execution_kind counts_as = execution_kind::local;
@@ -39,6 +39,7 @@ public:
         std::uint32_t portal = 0;  ///< For a fetch, the hash of the portal's name.
         prepared_ptr prepared{};   ///< Null in a simple Query, and for an unknown portal.
 
+        /// False for trivial statements such as BEGIN and SET.
         bool may_be_slow() const;
     };
 
@@ -79,7 +80,7 @@ public:
     void absorb_preparations();
     /// Returns the part that an Execute of this portal asks for, and remembers a first fetch.
     part part_of_execute(std::uint32_t portal, bool has_row_limit);
-    /// A Bind replaces the portal.
+    /// Call it when a Bind replaces the portal, so that its next Execute starts a new execution.
     void forget_portal(std::uint32_t portal);
 
     bool is_empty() const { return statements_.empty(); }
@@ -94,8 +95,8 @@ public:
     }
     /// Returns true if a completion at `now` would not belong to the answered batch.
     bool is_batch_over(clock::time_point now) const;
-    /// Handles a completion. An unparsed query may have more completions than statements in this
-    /// list.
+    /// Marks the oldest unanswered statement as completed. A query that pgtorii has not parsed may
+    /// have more completions than listed statements.
     void complete(std::uint64_t rows, clock::time_point now);
     /// Handles an error. It belongs to the oldest unanswered statement, or else to the commit of
     /// the last one. The server skips the others.
@@ -124,7 +125,7 @@ public:
 private:
     /// A portal that has been executed with a row limit since its Bind.
     struct fetched_portal {
-        std::uint32_t name = 0;  // a hash
+        std::uint32_t name = 0;  // a hash of the portal's name
         execution_kind counted_as = execution_kind::local;
         clock::duration time{};
     };

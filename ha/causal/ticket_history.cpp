@@ -11,14 +11,14 @@ void ticket_history::add(const sample& newest, std::span<const std::uint64_t> in
 {
     always_assert(newest.ticket >= newest_ticket() && 2 * in_use.size() < sample_count_max);
     if (newest.position.timeline != timeline()) clear();
-    // Nothing has committed, so the earlier LSN suffices.
+    // Nothing has committed since the last sample, so its LSN also covers the new ticket.
     if (!samples_.empty() && newest.position.snapshot != 0 &&
         newest.position.snapshot == samples_.back().position.snapshot) {
         samples_.back().ticket = newest.ticket;
         return;
     }
     auto added = newest;
-    // A crash of the primary loses the WAL that it had not flushed.
+    // Keep the LSNs ascending. They can go back when a crash of the primary loses unflushed WAL.
     while (!samples_.empty() && samples_.back().position.lsn >= added.position.lsn) {
         added.time = samples_.back().time;
         samples_.pop_back();

@@ -13,8 +13,8 @@ struct wal_position {
     std::uint64_t lsn = 0;
     std::uint32_t timeline = 0;  ///< Zero if the position is unknown.
 
-    // These are zero unless causal_reads = cluster. They show that a standby has all commits even
-    // if it lacks other WAL, which the primary flushes lazily.
+    // `xid` and `snapshot` are zero unless causal_reads = cluster. They show that a standby has all
+    // commits even if it lacks other WAL, which the primary flushes lazily.
 
     /// On the primary, no transaction from this ID on has ended (xmax). On a standby, all below it
     /// have (xmin).
@@ -32,7 +32,7 @@ public:
     static constexpr std::size_t sample_count_max = 512;
 
     struct sample {
-        std::uint64_t ticket;  ///< Taken before the primary was queried.
+        std::uint64_t ticket;  ///< Sequence number taken before the primary was queried.
         wal_position position;
         clock::time_point time;
     };
@@ -48,9 +48,11 @@ public:
     {
         return samples_.empty() ? 0 : samples_.back().position.timeline;
     }
-    /// Returns the newest ticket whose commits all precede a position, or zero.
+    /// Returns the newest ticket (point in time) whose commits a standby at `replayed` has, or
+    /// zero.
     std::uint64_t ticket_at(const wal_position& replayed) const;
-    /// Returns the age of the oldest sample after a ticket, or zero if there is none.
+    /// Returns the lag of a standby that has reached `ticket`: the age of the next sample, or zero
+    /// if there is none.
     clock::duration lag_of(std::uint64_t ticket, clock::time_point now) const;
 
 private:

@@ -51,7 +51,8 @@ std::string percent_encoded(std::string_view value)
     return text;
 }
 
-/// Query parameters override the host and port before the question mark.
+/// Redirects a connection URI by adding host and port as query parameters, which override those
+/// before the question mark.
 std::string uri_to(std::string_view uri, std::string_view host, int port)
 {
     const auto mark = std::min(uri.find('?'), uri.size());
@@ -178,7 +179,8 @@ std::optional<conninfo_options> read_conninfo(std::string_view conninfo)
 
 std::string conninfo_to(std::string_view conninfo, std::string_view host, int port)
 {
-    // Any change of the text restarts the WAL receiver, and synchronous commits wait meanwhile.
+    // Keep a string that already has this address: any change of primary_conninfo restarts the WAL
+    // receiver, and synchronous commits wait meanwhile.
     if (auto options = read_conninfo(conninfo); options && !options->contains("hostaddr") &&
                                                 (*options)["host"] == host &&
                                                 (*options)["port"] == std::to_string(port))

@@ -56,7 +56,8 @@ void password_cache::entry::store(password_output output, clock::time_point now)
         const bool is_reverted = accepted && accepted->view() == output.password->view();
         latest = is_reverted ? accepted : output.password;
         is_latest_rejected = false;
-        // The server has rejected only the password that the failing command had left in use.
+        // Rejections so far concerned the stale password from before the command recovered, so do
+        // not report them as a fault.
         if (was_failing && retry) retry->has_late_rejection = false;
     }
     expires_at = now + output.lifetime;
@@ -207,7 +208,8 @@ std::vector<password_fault> password_cache::faults(clock::time_point now) const
     std::vector<password_fault> found;
     for (const auto& [key, cached] : entries_) {
         const bool is_rejected = cached.retry && cached.retry->has_rejection;
-        // The retries may have ended for another reason, such as a crash of the server.
+        // Report a rejection only if it lasted to the end of the retries, which may have stopped
+        // for another reason, such as a server crash.
         const bool stays_rejected =
             is_rejected && cached.retry->has_late_rejection && now >= cached.retry->end;
         if (now < cached.used_at + password_fault_retention &&

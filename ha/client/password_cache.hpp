@@ -76,7 +76,8 @@ public:
     std::vector<password_fault> faults(clock::time_point now) const;
 
 private:
-    /// Lasts from a request until the server accepts a password.
+    /// The time during which logins are retried: from the first request for a password until the
+    /// server accepts one.
     struct retry_period {
         clock::time_point end;
         int run_count = 0;

@@ -12,8 +12,8 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::size_t password_output_bytes_max = 32 * 1024;
-/// A server may accept a password for one database and reject it for another. Each acceptance then
-/// wakes the rejected login.
+/// Bounds the retries of one login. A server may accept a password for one database and reject it
+/// for another, and each acceptance makes the rejected login retry.
 constexpr int password_attempt_count_max = 16;
 
 /// Attaches a password_source to its io_context.

@@ -25,11 +25,12 @@ public:
     password_source(const password_source&) = delete;
     password_source& operator=(const password_source&) = delete;
 
-    /// Returns the source of all internal connections of `home`, or null.
+    /// Returns the password_source that is attached to this executor's io_context, or null.
     static password_source* of(const runtime::executor& home);
 
     void reconfigure(const config::settings& settings);
-    /// Kills the running commands. `home` must run out of work before the source is destroyed.
+    /// Kills the running commands. The executor must run out of work before the source is
+    /// destroyed.
     void stop();
     /// Returns true if the command supplies this user's password.
     bool covers(std::string_view user) const;

@@ -24,13 +24,13 @@ bool is_server_fault(const protocol::error_fields& error)
 {
     const auto code = error.sqlstate.value_or("");
     const auto file = source_file_of(error);
-    // EACCES and EROFS are reported as insufficient_privilege.
+    // EACCES and EROFS are reported as insufficient_privilege, so check for the storage code.
     if (code == "42501") return file == "md.c" || file == "relmapper.c" || file == "slru.c";
     if (!code.starts_with("58") && !code.starts_with("XX")) return false;
     if (file == "dfmgr.c") return code == "58030";
     if (file.starts_with("auth") || file.starts_with("be-") || file.starts_with("pl_"))
         return false;
-    // Proxies use the generic codes for anything, but name no routine.
+    // Proxies send 58000 and XX000 for anything; unlike PostgreSQL, they name no source routine.
     return !code.ends_with("000") || (error.routine && !error.context);
 }
 

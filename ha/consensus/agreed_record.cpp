@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::string_view record_step = "record";
 constexpr std::size_t part_bytes = agreed_state::text_bytes_max;
-/// Stands for a space, which the name of a step can't hold.
+/// Replaces spaces in the record's text, which is stored in step names that must be one word.
 constexpr char space_mark = '\x7f';
 
 static_assert(record_bytes_max <= (agreed_state::step_count_max - 1) * 2 * part_bytes);
@@ -87,7 +87,8 @@ cluster_record record_of(const agreed_state& state)
         };
         record = {.epoch = state.memory.epoch, .primary = id(state.memory.primary)};
         record->nodes.resize(state.servers.size());
-        // Without a watchdog, older versions wrote neither a plan nor a term.
+        // Restore an unfinished promotion. Without a watchdog, older versions stored only its
+        // candidate, with no plan and term 0.
         if (id(state.memory.candidate) >= 0 && (is_promoting(state) || state.id.term == 0))
             record->plan = {.step = plan_step::promoting, .candidate = state.memory.candidate};
     }

@@ -63,7 +63,8 @@ void consensus::finish()
         extend_lease();
         const auto before = agreed_.id;
         agree_if_written();
-        // A new agreement has just sent grants: the handover continues with their answers.
+        // A newly agreed state has just sent heartbeats with write grants, so the handover waits
+        // for their answers.
         if (is_handing_over() && agreed_.id == before) hand_over();
     }
     const bool is_suspended = !is_state_trusted() || !is_disk_writable_;
@@ -264,7 +265,8 @@ void consensus::raise_term(std::uint64_t term)
     role_ = role::follower;
     leader_ = -1;
     pending_vote_for_ = -1;
-    // A grant stays valid: the next leader is elected after its end, or inherits it.
+    // The write grant survives the new term: the next leader is elected after it expires, or
+    // inherits it.
     grant_until_ = std::min(grant_until_, grant_until());
 }
 

@@ -116,9 +116,9 @@ public:
         return leader_ < 0 ? server_set{} : unreachable_servers_;
     }
 
-    /// Replaces newest() with `next`, after setting its id and cluster. The event `agreed` or
-    /// `stepped_down` follows. Returns false if this node is not a leader that can decide now. The
-    /// epoch may change only after grants_end().
+    /// Replaces the replicated state, newest(), with `next`, after setting its id and cluster. The
+    /// event `agreed` or `stepped_down` follows. Returns false if this node is not a leader that
+    /// can decide now. The epoch may change only after grants_end().
     [[nodiscard]] bool decide(agreed_state next, clock::time_point now);
     /// Sends a proposal to the leader and returns its number. The event `proposal_ended` follows by
     /// `until` at the latest.
@@ -128,15 +128,15 @@ public:
                 clock::time_point now);
     /// Begins to hand the leadership to another node; is_handing_over() is true until that is over.
     /// The lease can end at any moment from now on, so the virtual IP must have been released. The
-    /// other nodes keep their grants, and so does this one if `keeps_serving`. Does nothing in a
-    /// follower.
+    /// other nodes keep their write grants, and so does this one if `keeps_serving`. Does nothing
+    /// in a follower.
     void leave(clock::time_point now, std::string why = "it is shutting down",
                bool keeps_serving = false);
     bool is_handing_over() const { return handover_.has_value(); }
     /// Reports whether this node, as the leader, fails to set the virtual IP at present.
     void on_vip_result(bool has_failed, clock::time_point now);
     /// Whether this leader can't set the virtual IP, and another node should try. A node that has
-    /// failed in the same series doesn't count, so the last one to try remains the leader.
+    /// failed to set it recently doesn't count, so the last one to try remains the leader.
     bool should_step_down_for_vip(clock::time_point now) const;
     /// Announces that this process is exiting, so that the peers need not wait for a timeout.
     void announce_shutdown(clock::time_point now);
@@ -165,7 +165,7 @@ public:
     bool may_write(clock::time_point now) const;
     /// Returns when that write permission expires, unless it is renewed or revoked.
     clock::time_point grant_until() const;
-    /// Returns when the last grant expires that this leader has given to a peer or inherited.
+    /// Returns when the last write grant expires that this leader has given to a peer or inherited.
     clock::time_point grants_end() const;
     /// Returns the last state that a majority is known to have stored. Its number is 0 if there has
     /// been none since this process started.
@@ -227,11 +227,11 @@ private:
         bool is_answered = false;
         std::string refusal{};
     };
-    /// A handover that is under way.
+    /// A transfer of the leadership to another node that is under way.
     struct handover_progress {
         enum class step : std::uint8_t {
             polling,   // a heartbeat finds out which nodes are running
-            renewing,  // a second one gives them grants of full length
+            renewing,  // a second heartbeat renews their write grants
             revoking,  // the successor can't inherit grants; the lease is over
         };
         std::string reason;

@@ -10,7 +10,7 @@ namespace {
 
 /// A leader tries to set the virtual IP for this long before it lets another node try.
 constexpr clock::duration vip_retry_timeout = std::chrono::seconds{3};
-/// Failures of different nodes within this interval belong to one series.
+/// A node that failed to set the virtual IP within this interval is avoided as the next leader.
 constexpr clock::duration vip_failure_window = std::chrono::minutes{10};
 
 /// When the node last failed to set the virtual IP, on this node's clock.
@@ -67,7 +67,7 @@ void consensus::send_status()
 void consensus::on(const watchdog_message& message, const watchdog_message::status& body)
 {
     auto& info = find(message.from)->info;
-    if (!info.status) sent_status_.reset();  // a node that has just started lacks ours
+    if (!info.status) sent_status_.reset();  // the peer may be new, so resend our status
     info.status = body;
     info.status_at = now_;
 }
@@ -116,9 +116,9 @@ bool consensus::can_be_successor(const peer& other) const
     return is_eligible_leader(other.info) && other.confirmed == persistent_.state.id;
 }
 
-/// Prefers a node that will serve at the virtual IP, then one that is not draining, then one that
-/// can inherit grants, then the oldest failure to set the virtual IP, then the highest wd_priority.
-/// Returns null if no suitable node has answered in this step.
+/// Chooses the next leader. Prefers a node that will serve at the virtual IP, then one that is not
+/// draining, then one that can inherit grants, then the oldest failure to set the virtual IP, then
+/// the highest wd_priority. Returns null if no suitable node has answered in this step.
 const consensus::peer* consensus::best_successor() const
 {
     const auto rank = [this](const peer_status& info) {
@@ -158,7 +158,8 @@ void consensus::hand_over()
         send(best->info.id, watchdog_message::handover{});
         lease_until_ = clock::time_point::min();
     } else if (!best->info.status || !gives_grants()) {
-        // A successor that finds writes forbidden assumes that no grant is outstanding.
+        // Revoke all write grants first: an older release cannot inherit them, and a successor that
+        // finds writes forbidden assumes that there are none.
         return enter(step::revoking);
     } else if (plan.at == step::polling) {
         return enter(step::renewing);

@@ -109,7 +109,7 @@ void consensus::agree_if_written()
     if (on_disk_.state == newest) ++count;
     if (count < votes_needed()) return;
     is_state_committed_ = true;
-    grant_until_ = never;  // the lease replaces a grant of the predecessor
+    grant_until_ = never;  // the lease replaces the previous leader's write grant
     agree();
     send_heartbeats();
 }
@@ -143,8 +143,8 @@ void consensus::send_heartbeat(peer& to)
     beat.unreachable_servers = unreachable_servers_;
     if (to.on_disk != persistent_.state.id) beat.state = persistent_.state;
     const auto left = lease_until_ == never ? clock::duration{} : lease_until_ - now_;
-    // A grant counts from the peer's request, so repeating it for a silent peer would only make a
-    // failover wait longer for its end.
+    // A write grant counts from the peer's request, so repeating it for a silent peer would only
+    // make a failover wait longer for its end.
     const bool has_asked = to.grant_asked_at != clock::time_point{} &&
                            now_ < to.info.last_contact + 2 * config_.times.heartbeat;
     if (gives_grants() && has_asked && left > clock::duration{}) {
@@ -172,7 +172,8 @@ void consensus::on(const watchdog_message& message, const watchdog_message::hear
             std::max(peer.acknowledged_at, rules_.leases_from_sending ? body.sent_at : now_);
         peer.confirmed = std::max(peer.confirmed, body.on_disk);
     }
-    // The peer has no grant, and ignores one that arrives late in an older heartbeat.
+    // The peer has no write grant, and will ignore one in a delayed older heartbeat, so a failover
+    // need not wait for it.
     if (!body.has_grant && body.sent_at >= peer.grant_sent_at) peer.grant_until = never;
     // Use the time in the newest answer even if it is lower, because the peer's clock restarts with
     // its host.
@@ -212,7 +213,7 @@ void consensus::on(const watchdog_message& message, const watchdog_message::hear
     }
     if (message.term > persistent_.term) raise_term(message.term);
     if (role_ == role::leader)
-        return raise_term(persistent_.term + 1);  // split brain by half votes
+        return raise_term(persistent_.term + 1);  // two leaders, each with half of the votes
     if (leader_ != message.from)
         become_follower(message.from);
     else if (body.sent_at <= leader_sent_at_)
@@ -226,7 +227,7 @@ void consensus::on(const watchdog_message& message, const watchdog_message::hear
     if (body.agreed == persistent_.state.id && body.agreed != agreed_.id) agree();
     unreachable_servers_ = body.unreachable_servers;
     apply_grant(body);
-    send_status();  // the answer can make the leader choose its successor
+    send_status();  // first, because the leader may pick its successor on our answer
     answer_heartbeat();
 }
 

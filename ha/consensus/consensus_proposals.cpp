@@ -1,4 +1,5 @@
-// Proposals: a node resends each one to the leader until it is answered.
+// Proposals: changes, such as detaching a server, that a node asks the leader to make. The node
+// resends each one until it is answered.
 
 #include "ha/consensus/consensus.hpp"
 

@@ -112,8 +112,9 @@ void consensus::discard_state()
     for (auto& each : peers_) each.has_sent_state = false;
 }
 
-/// The wait after startup covers promises that the restart has erased. None of them has a later
-/// term than a leader that has sent a heartbeat since, so that leader's release ends the wait.
+/// After startup a node does not vote for a while, because it may have promised a leader not to. No
+/// such promise has a later term than a leader that has sent a heartbeat since, so the wait ends if
+/// that leader hands over (`released_term`).
 bool consensus::may_vote(std::uint64_t released_term) const
 {
     const bool is_released = released_term != 0 && released_term == promised_term_;

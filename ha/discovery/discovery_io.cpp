@@ -120,7 +120,7 @@ void discovery::take(discovery_answer answer)
     servers_.take_lags(lags);
 }
 
-/// Logs the changes of the reconciler's nodes. Returns whether there are any.
+/// Copies the current list of discovered nodes and logs the changes. Returns whether there are any.
 bool discovery::adopt_nodes()
 {
     const auto before = std::exchange(nodes_, reconciler_.nodes());

@@ -11,8 +11,7 @@
 namespace pgtorii::ha {
 
 /// Polls the source of backend_discovery, and gives the monitor its nodes: the backends of the
-/// settings, and those of the reconciler. The settings never contain the latter. Control thread
-/// only.
+/// settings, and the discovered ones. The settings never contain the latter. Control thread only.
 class discovery {
 public:
     struct node_predicates {
@@ -39,12 +38,13 @@ public:
     }
     /// No node is added or removed while a reload has paused the discovery.
     void set_paused(bool is_paused) { is_paused_ = is_paused; }
-    /// Why the last answer was not applied; empty if it was.
+    /// Why the last server list was not applied; empty if it was.
     const std::string& failure() const { return failure_; }
 
 private:
     runtime::awaitable<void> poll();
     runtime::awaitable<discovery_answer> run_query();
+    /// Applies a server list: adds, drains and removes discovered nodes.
     void take(discovery_answer answer);
     bool adopt_nodes();
 
@@ -56,7 +56,7 @@ private:
     std::vector<discovered_node> nodes_;  // as last passed to the monitor
     dns_source dns_;
     query_source query_;
-    std::uint32_t query_generation_ = 0;  // the primary's connection generation
+    std::uint32_t query_generation_ = 0;  // when the primary's changes, the query reconnects
     std::string failure_;
     bool is_paused_ = false;
     runtime::timer wake_;

@@ -17,7 +17,7 @@ class reconciler {
 public:
     using node_predicate = std::function<bool(int node)>;
 
-    /// A node is drained when this many answers in a row, one period apart, have lacked it.
+    /// A node is drained when this many server lists in a row, one period apart, have lacked it.
     static constexpr int miss_count_min = 3;
 
     /// Returns the nodes that conflict with `next`: it has another source, or a backend with their

@@ -59,7 +59,7 @@ void server_list_query::on_answer_message(char type, std::span<const std::byte> 
 
 void server_list_query::on_description(std::span<const std::byte> body)
 {
-    constexpr std::size_t attribute_bytes = 18;  // after each name
+    constexpr std::size_t attribute_bytes = 18;  // the RowDescription fields after each column name
     answer_ = {};
     columns_.clear();
     protocol::byte_reader reader(body);
@@ -79,7 +79,7 @@ void server_list_query::on_description(std::span<const std::byte> body)
 
 error_code server_list_query::on_row(std::span<const std::byte> body)
 {
-    // One row too many is enough for the reconciler to reject the list.
+    // Stop storing rows past the limit: one extra row is enough to get the list rejected.
     if (!answer_.failure.empty() || answer_.servers.size() > config::backend_index_max + 1)
         return {};
     std::array<reply_column, server_list_columns.size()> row;

@@ -24,7 +24,8 @@ public:
 private:
     runtime::executor home_;
     std::string hostname_;
-    // A resolver that hangs is awaited again, so that it holds only one thread.
+    // The running DNS lookup. If it hangs, the next ask() waits for it again instead of using
+    // another thread.
     std::optional<runtime::background_job<result<std::vector<socket_address>>>> lookup_;
 };
 

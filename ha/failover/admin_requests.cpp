@@ -37,7 +37,7 @@ bool admin_requests::process_request(const admin_request& request, clock::time_p
         result = attach(*server, since);
     } else if (request.node == record_.primary && !record_.plan.is_active() &&
                condition() == primary_condition::fit) {
-        result.emplace();  // a request is sent again when the watchdog's leader is lost
+        result.emplace();  // already done: requests are resent when the watchdog leader changes
     } else if (auto refused = plan_.refuses_promotion(*server)) {
         result.emplace(std::move(refused));
     } else {
@@ -71,7 +71,8 @@ void admin_requests::update_pause_event()
     event.hint = "Run pcp_resume_failover to resume it.";
 }
 
-/// Returns nullopt while further probes may show that a newly started server can be attached.
+/// Handles pcp_attach_node. Returns nullopt while further probes may show that a newly started
+/// server can be attached.
 std::optional<outcome> admin_requests::attach(const server_evidence& server,
                                               clock::time_point since)
 {

@@ -11,7 +11,8 @@ namespace {
 using namespace std::chrono_literals;
 using config::message_level;
 
-/// Standbys take a moment to connect to a new or restarted primary.
+/// Delays the alert about waiting commits: standbys take a moment to connect to a new or restarted
+/// primary.
 constexpr clock::duration commit_wait_grace = 3s;
 
 }  // namespace

@@ -25,7 +25,8 @@ constexpr std::chrono::seconds restart_timeout{20};
 /// Replaces restart_timeout while the server reports that it is shutting down or starting up.
 constexpr std::chrono::seconds slow_restart_timeout{60};
 
-/// A standby reconnects within wal_retrieve_retry_interval, 5 s by default.
+/// The time for replication to resume after the restart. A standby reconnects within
+/// wal_retrieve_retry_interval, 5 s by default.
 constexpr std::chrono::seconds reconnect_timeout{12};
 
 }  // namespace
@@ -70,8 +71,9 @@ bool switchover_steps::begin_demotion()
     return true;
 }
 
-/// A probe, not the result of the command, shows whether the server was restarted. A new process or
-/// leader that resumes this step does not run the command, which may still be running elsewhere.
+/// Runs restart_command on the old primary. A probe, not the result of the command, shows whether
+/// the server was restarted. A new process or leader that resumes this step does not run the
+/// command, which may still be running elsewhere.
 bool switchover_steps::restart()
 {
     if (!primary()) return cancel_plan("the primary is no longer configured");
@@ -125,7 +127,8 @@ bool switchover_steps::await_restart(const server_evidence& old)
     return proceed_with_candidate(*planned_candidate());
 }
 
-/// Runs once the old primary is a standby and has replayed all its WAL.
+/// Waits until the candidate has received the old primary's shutdown checkpoint. Runs once the old
+/// primary is a standby and has replayed all its WAL.
 bool switchover_steps::await_shutdown_checkpoint(const server_evidence& old)
 {
     if (!step_.demoted_at) step_.demoted_at = when_.now;

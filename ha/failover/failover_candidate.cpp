@@ -129,8 +129,8 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
         record.plan.commands_run.empty() &&
         choose_candidate(record, observed, config, true).node >= 0)
         return fmt::format("Node {} was promoted, but a standby has more WAL.", id);
-    // A promotion that an earlier plan ordered can finish long after the primary has resumed
-    // committing. plan.loss is empty until the present plan orders one.
+    // A promotion that an earlier failover started can finish long after the primary has resumed
+    // committing. plan.loss is empty until the current failover starts a promotion.
     const bool may_be_left_over =
         node.was_abandoned && record.plan.loss.empty() && !record.node(old.id()).has_standby_signal;
     const auto& risk = config.requires_proof() ? loss.proof.risk : loss.proof.evident_risk;
@@ -174,7 +174,8 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
                        loss.bytes);
 }
 
-/// Returns why a writable server can't be the first primary; empty if it can.
+/// Returns why a writable server can't be the primary of a cluster with no recorded history; empty
+/// if it can.
 std::string objection_to_first(const cluster_record& record, const cluster_evidence& observed,
                                const server_evidence& server)
 {
@@ -234,7 +235,8 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& observe
             return is_current_standby(record, each) && proves_no_loss(each, successor, end);
         });
     if (is_proven_lossless) position = end;
-    // A standby's promotion replays all its WAL, and a promoted server confirmed nothing later.
+    // `position` covers every commit that the successor itself has confirmed: a promotion replays
+    // all received WAL, and nothing is confirmed after it.
     const int checked = is_on_timeline ? successor.id() : -1;
     auto proof = prove_commits(record, observed, checked, position);
     if (!is_on_timeline && record.sync.count > 0)

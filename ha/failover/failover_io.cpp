@@ -137,8 +137,8 @@ cluster_record failover::merged_with(const agreed_state& agreed)
     }
     const std::pair version{record.term, record.serial};
     const bool is_complete = record.serial != 0 && record.primary >= 0;
-    // A new leader starts from the agreed record, so that it runs the scripts for changes that it
-    // had only observed.
+    // A new leader starts from the record that the watchdog nodes agreed on, so that it runs the
+    // scripts for changes that it had only observed.
     const bool prefers_agreed =
         version > version_ || (role_ == role::deciding && needs_leader(config.failover));
     const bool differs = record.plan.is_active() || own.plan.is_active() ||
@@ -172,14 +172,15 @@ cluster_evidence failover::evidence()
     return term_ == 0 ? observed : watchdog_->with_peer_votes(std::move(observed));
 }
 
-/// Runs one step of the machine, and returns the time of the next one.
+/// Runs one step of the failover state machine, and returns the time of the next one.
 awaitable<clock::time_point> failover::decide()
 {
     auto output = machine_.step(evidence(), servers_.state().config(),
                                 {clock::now(), std::chrono::system_clock::now()});
     const bool has_changed = machine_.record() != servers_.state().decided();
     const bool is_unstored = watchdog_ ? version_.first != term_ : file_.is_stale();
-    // The log comes first: a crash must not hide a loss that the stored record leads to.
+    // Log before storing, so that a crash cannot leave a stored decision whose data loss was never
+    // logged.
     for (const auto& each : output.log)
         runtime::log::write(each.level, {},
                             {.message = each.message, .detail = each.detail, .hint = each.hint});
@@ -195,7 +196,8 @@ awaitable<clock::time_point> failover::decide()
     co_return has_changed ? clock::now() : output.wake_at;
 }
 
-/// Returns false if the watchdog has another leader.
+/// Stores the record in the state file, or on a quorum of watchdog nodes. Returns false if another
+/// node has become the leader.
 awaitable<bool> failover::store(cluster_record record)
 {
     record.term = term_;
@@ -287,8 +289,8 @@ awaitable<order_result> failover::result_of(failover_order order)
 {
     using enum failover_order::kind;
     if (order.is_exclusive) co_return co_await run_exclusively(std::move(order));
-    // Otherwise, after a restart, the stale record would claim a stronger guarantee than the
-    // primary gives.
+    // Change the primary's synchronous_standby_names only while the state file is current.
+    // Otherwise, after a restart, the file would claim a stronger guarantee than the primary gives.
     if (order.what == set_standby_names && order.node == order.other && !watchdog_ &&
         file_.is_stale())
         co_return order_result{
@@ -328,7 +330,8 @@ awaitable<order_result> failover::result_of(failover_order order)
     co_return order_result{.is_done = failure.empty(), .cause = failure};
 }
 
-/// Pgpool-II runs one failover_command at a time, so scripts have no locks of their own.
+/// Runs failover_command after its previous run has ended. Pgpool-II does the same, so scripts have
+/// no locks of their own.
 awaitable<order_result> failover::run_exclusively(failover_order order)
 {
     const auto decided = [this] {

@@ -23,10 +23,11 @@
 
 namespace pgtorii::ha {
 
-/// Drives failover_machine: stores each record, then publishes it, then carries out its orders.
-/// Control thread only.
+/// Drives failover_machine: stores each new cluster_record, publishes it, and then runs the actions
+/// on the servers (`failover_order`). Control thread only.
 ///
-/// In a watchdog the leader decides and the quorum stores; the other nodes publish what was agreed.
+/// In a watchdog cluster the leader decides and a quorum stores the record; the other nodes publish
+/// what was agreed.
 class failover {
 public:
     /// The operations on this process's sessions that a change of primary needs.
@@ -35,7 +36,7 @@ public:
         /// the remaining ones.
         std::function<runtime::awaitable<std::string>(int node, std::chrono::milliseconds limit)>
             leave;
-        /// Returns when every worker has the current view.
+        /// Returns when every worker has the current view of the servers' roles and status.
         std::function<runtime::awaitable<void>()> synchronize;
     };
 
@@ -97,6 +98,7 @@ private:
         independent,
     };
 
+    /// The main loop: runs a step of the state machine whenever one is due.
     runtime::awaitable<void> work();
     void update_role();
     cluster_record merged_with(const agreed_state& agreed);
@@ -107,6 +109,7 @@ private:
     void publish_events();
     void answer(std::uint64_t request, outcome ended);
     cluster_evidence evidence();
+    /// These run the actions on servers that the state machine has requested.
     void issue(failover_order order);
     runtime::awaitable<void> run_queue();
     runtime::awaitable<void> carry_out(failover_order order, std::uint64_t machine);
@@ -124,7 +127,7 @@ private:
     runtime::tls_context_ptr tls_;
     record_file file_;
     patroni patroni_;
-    std::shared_ptr<idle_connections> idle_;  // kept during a switchover
+    std::shared_ptr<idle_connections> idle_;  // server connections reused in a switchover
     std::function<void()> kill_restart_;      // kills the last restart_command
 
     role role_ = role::deciding;
@@ -134,7 +137,7 @@ private:
     bool is_agreed_current_ = false;  // the present leader has written the agreed record
     std::pair<std::uint64_t, std::uint64_t> version_;  // term and serial of the last stored record
     failover_machine machine_;
-    std::uint64_t machine_number_ = 0;  // results for an earlier machine are ignored
+    std::uint64_t machine_number_ = 0;  // counts restarts of machine_, to ignore stale results
     /// A local event, shown while the primary is down and the watchdog has no leader.
     std::optional<failover_record> no_quorum_;
 

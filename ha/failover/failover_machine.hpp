@@ -13,11 +13,12 @@ struct switchover_preview {
     outcome refused{};
 };
 
-/// Makes every decision about the servers: takes the record, probe results, order results and
-/// requests, and returns the next record and actions. It uses no socket, timer or clock.
+/// Makes every decision about the servers: takes the stored cluster_record, the results of probes
+/// and actions, and administrators' requests, and returns the next record and actions. It uses no
+/// socket, timer or clock.
 ///
 /// All state that safety depends on is in the record. The other members are timers and running
-/// orders, so a new machine can continue from any stored record, in this process or in another.
+/// actions, so a new machine can continue from any stored record, in this process or in another.
 ///
 /// Each step is checked by is_legal_transition(). A candidate is chosen on probes that began after
 /// the last session stopped writing and the standbys were sealed (cut off from the old primary).

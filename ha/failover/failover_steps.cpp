@@ -54,6 +54,7 @@ bool failover_steps::begin_if_lost()
     return true;
 }
 
+// Stops client writes to the old primary, and makes it read-only if possible.
 bool failover_steps::close()
 {
     if (!step_.awaited.empty()) return false;
@@ -113,6 +114,7 @@ bool failover_steps::is_server_returning()
     });
 }
 
+// Chooses the new primary once the standbys' WAL positions have settled.
 bool failover_steps::choose()
 {
     if (!step_.awaited.empty() || !are_all_fresh(step_.settled()) || are_standbys_advancing() ||
@@ -134,7 +136,8 @@ bool failover_steps::choose()
     else if (observed_.manager)
         promoted = {.reason = "Patroni has no leader that is a writable backend."};
     if (promoted.node >= 0) return adopt(*observed_.find(promoted.node));
-    // This undoes a switchover, so neither a pause nor a priority applies.
+    // Promote the old primary again if a switchover has left it a standby. That only undoes the
+    // switchover, so neither paused failover nor a priority applies.
     if (const auto* const old = primary(); old && is_demoted(*old) && !old->is_lost &&
                                            has_all_wal(*old) &&
                                            has_passed(state_.candidates[old->id()].retry_at))
@@ -143,7 +146,8 @@ bool failover_steps::choose()
     if (is_fetching_wal()) return false;
     const bool needs_replay = has_passed(step_.begun + replay_timeout);
     const auto transfer = choose_wal_transfer(record_, observed_, rules(), needs_replay);
-    // Standbys are sealed only if a promotion is imminent; otherwise replication continues.
+    // Standbys are sealed (cut off from the old primary) only if a promotion is imminent; otherwise
+    // replication continues.
     const int likely =
         transfer.to >= 0 ? transfer.to : choose_candidate(record_, observed_, rules(), false).node;
     if (likely >= 0 && reason_to_wait(likely).empty() &&
@@ -200,7 +204,8 @@ std::string failover_steps::reason_to_wait(int node)
                            state_.promotion_failure.empty() ? "" : ": " + state_.promotion_failure);
     if (!state_.promotion_failure.empty() && !has_passed(state_.candidates[node].retry_at))
         return fmt::format("Node {} could not be promoted: {}.", node, state_.promotion_failure);
-    // After a power failure, hosts boot in any order. This wait is over once a standby is sealed.
+    // After a power failure hosts boot in any order, so wait for a primary that has never answered,
+    // unless a standby has already been cut off from it.
     const bool is_booting = rules().failover_command.empty() && !primary()->is_detached &&
                             state_.sealing_plan != record_.plan.event &&
                             primary()->progress.answered_at == clock::time_point{};
@@ -211,6 +216,7 @@ std::string failover_steps::reason_to_wait(int node)
     return {};
 }
 
+// Continues with the node that an administrator has named in pcp_promote_node.
 bool failover_steps::choose_named()
 {
     const auto* const next = observed_.find(state_.named->request.node);
@@ -228,7 +234,7 @@ bool failover_steps::choose_named()
         return cancel_plan("an administrator chose the old primary");
     }
     if (next->is_writable()) return adopt(*next);
-    // The administrator has not yet been warned of this data loss.
+    // Refuse the promotion, because the administrator has not been warned of this data loss.
     if (const auto loss = loss_with(record_, observed_, *next);
         !state_.named->is_forced && !loss.proof.risk.empty()) {
         answer(not_promotable(loss.proof.risk));

@@ -27,12 +27,14 @@ bool is_sealed_off(cluster_record record, const cluster_evidence& observed,
 wal_loss plan_runner::assess_loss(const server_evidence& successor)
 {
     auto loss = loss_with(record_, observed_, successor);
-    // A restart hides where a candidate forked, but no client has written since it was checked.
+    // A restart of the candidate hides the LSN of its promotion. The earlier check of its WAL then
+    // still holds, because no client has written since.
     auto& known = state_.candidates[successor.id()];
     const auto last_commit = known.last_commit_lsn;
     const auto fork = successor.facts.fork_lsn;
     const bool was_safe = known.safe_in_plan == record_.plan.event;
-    // Seals last as long as the plan, so a late promotion needs no second answer from the standbys.
+    // Sealed standbys stay cut off from the old primary until the failover ends, so a late
+    // promotion need not query them again.
     const bool is_still_safe = was_safe && known.was_sealed &&
                                fork >= std::max(known.safe_lsn, record_.sync.confirmed_lsn);
     const bool was_checked = loss.is_known

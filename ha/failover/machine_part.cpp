@@ -30,8 +30,9 @@ machine_part::machine_part(const machine_part& step, const cluster_evidence& obs
 std::uint64_t machine_part::issue(failover_order order)
 {
     if (const auto* const server = observed_.find(order.node)) order.seal = server->facts.seal;
-    // A deposed leader may have seen a seal that its successor set. Changing the record forces a
-    // write before the order runs, and a deposed leader fails that write.
+    // These actions remove a seal, which keeps a standby from streaming. A deposed watchdog leader
+    // must not remove its successor's seal, so change the record: it is stored before the action
+    // runs, and a deposed leader cannot store it.
     using enum failover_order::kind;
     if (!order.seal.empty() &&
         (order.what == unseal || order.what == follow || order.what == restore))
@@ -43,7 +44,7 @@ std::uint64_t machine_part::issue(failover_order order)
 }
 
 /// Returns true if the script of `parameter` is running for the node (-1 for any node). Without a
-/// parameter, tests for SQL orders instead.
+/// parameter, tests for SQL actions instead.
 bool machine_part::is_busy(int node, std::string_view parameter) const
 {
     return std::ranges::any_of(shared_.running, [&](const auto& each) {
@@ -58,8 +59,8 @@ bool machine_part::is_running(failover_order::kind what) const
                                [what](const auto& each) { return each.second.order.what == what; });
 }
 
-/// Orders the script of a configuration parameter. Returns the order's ID, or 0 if there is nothing
-/// to run.
+/// Schedules the script of a parameter such as failover_command. Returns the ID of that action, or
+/// 0 if there is nothing to run.
 std::uint64_t machine_part::run_command(std::string parameter, const std::string& command, int node,
                                         int successor, int old_main, bool is_queued)
 {

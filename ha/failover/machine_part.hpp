@@ -31,7 +31,7 @@ struct decision {
 struct running_order {
     failover_order order;
     std::string parameter{};  ///< For a script, the name of its configuration parameter.
-    std::uint64_t event = 0;  ///< The event that ends together with the order.
+    std::uint64_t event = 0;  ///< The history event that ends together with the action.
     std::optional<order_result> result{};
 };
 
@@ -70,7 +70,7 @@ protected:
     int main_node(int including = -1) const;
     std::string address_of(int node) const;
 
-    // Orders
+    // Schedules an action on a server, and returns its ID.
     std::uint64_t issue(failover_order order);
     /// Whether the script of `parameter`, or else an SQL action, is running for the node.
     bool is_busy(int node, std::string_view parameter = {}) const;
@@ -79,7 +79,6 @@ protected:
                               int successor, int old_main, bool is_queued);
     void end_event_with(std::uint64_t order, std::uint64_t event);
 
-    // Probes and timers
     /// Whether the server was probed at `since` or later. If not, this requests a probe.
     bool is_fresh(const server_evidence& server, clock::time_point since);
     bool are_all_fresh(clock::time_point since);
@@ -88,7 +87,7 @@ protected:
     /// Whether that time has passed. If not, this schedules a step for it.
     bool has_passed(clock::time_point limit);
 
-    // failover_events.cpp
+    // The event history and alerts, defined in failover_events.cpp.
     failover_record& add_event(std::string kind, int node, std::string cause);
     void add_detection(failover_record& event) const;
     failover_record* find_event(std::uint64_t number);

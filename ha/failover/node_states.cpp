@@ -53,7 +53,7 @@ void node_states::fail_back(int node)
 
 /// Resets the entries of removed backends, so that a server that reuses an ID starts as a new node.
 /// This waits until the primary has answered, because an entry may be needed to choose one. The
-/// synchronous role is cleared when the list changes.
+/// synchronous role is cleared when synchronous_standby_names changes.
 void node_states::forget_removed_nodes()
 {
     if (record_.plan.is_active() ||
@@ -68,7 +68,8 @@ void node_states::forget_removed_nodes()
 void node_states::track_nodes()
 {
     const bool compares = config_.compares_histories();
-    // While a server is promoted, the others may be on either timeline, or restarted by the script.
+    // Do not judge the other servers during a promotion: they may be on either timeline, or
+    // restarted by the script.
     if (record_.plan.step == plan_step::promoting) return;
     forget_removed_nodes();
     for (const auto& each : observed_.servers) {
@@ -255,7 +256,7 @@ void node_states::choose_fixed_primary()
     }
     if (old && serves(old->id()) && !(is_logical && old->is_standby())) return;
     if (old && is_busy(old->id(), "failover_command")) return;
-    if (old && is_observer_) return;  // the leader runs the script
+    if (old && is_observer_) return;  // the watchdog leader runs failover_command
     const bool is_streaming = config_.mode == config::clustering_mode::streaming_replication;
     if (flagged >= 0 && (rules().failover_command.empty() || !is_streaming)) return;
     // Writes never move to a subscriber when an administrator has detached the publisher.

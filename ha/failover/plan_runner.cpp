@@ -60,6 +60,7 @@ bool plan_runner::on_result(const running_order& ended)
     return true;
 }
 
+// Records whether a standby was sealed: cut off from the old primary.
 void plan_runner::note_seal(int node, const order_result& result)
 {
     if (result.is_done)
@@ -76,8 +77,9 @@ void plan_runner::update()
     for (auto& each : state_.candidates) each.second.last_commit_lsn = 0;
 }
 
-/// A candidate is judged only by probes of the present step, and not while a script rebuilds it.
-/// An older seal does not count, because an order to remove it may still be under way.
+/// Returns the probe results that the current step may use. A candidate is judged only by probes of
+/// this step, and not while a script rebuilds it. A seal (which keeps a standby from streaming)
+/// from an earlier step does not count, because its removal may still be under way.
 cluster_evidence plan_runner::evidence_for_step() const
 {
     if (record_.plan.step == plan_step::checking) return evidence_since(step_.begun);
@@ -97,7 +99,8 @@ cluster_evidence plan_runner::evidence_for_step() const
 bool plan_runner::advance()
 {
     const auto& plan = record_.plan;
-    // Past the catch-up the old primary is not needed any more, and fence_command may stop it.
+    // Cancel a switchover if either server fails, but only until the candidate has caught up. After
+    // that the old primary is not needed, and fence_command may stop it.
     if (plan.is_switchover && plan.step < plan_step::fencing &&
         plan.step != plan_step::delegating) {
         if (condition() != primary_condition::fit) return cancel_plan("the primary went down");
@@ -168,7 +171,8 @@ void plan_runner::await(failover_order order)
     step_.awaited.push_back(issue(std::move(order)));
 }
 
-/// Returns true if a reload has removed the command, which counts as its success.
+/// Runs a script, and makes the current step wait for it. Returns true if a reload has removed the
+/// command, which counts as its success.
 bool plan_runner::await_command(std::string parameter, const std::string& command)
 {
     const auto order = run_command(std::move(parameter), command, record_.primary,
@@ -181,7 +185,8 @@ bool plan_runner::await_command(std::string parameter, const std::string& comman
     return order == 0;
 }
 
-/// Returns the plan's entry in the event history. A plan from an older state file gets a new one.
+/// Returns the running failover's or switchover's entry in the event history. Creates it if an
+/// older state file had none.
 failover_record& plan_runner::plan_event()
 {
     if (auto* const found = find_event(record_.plan.event)) return *found;
@@ -242,7 +247,7 @@ bool plan_runner::has_all_wal(const server_evidence& demoted) const
     return is_position_known(demoted) && demoted.facts.received_lsn >= needed;
 }
 
-/// Patroni's leader is the primary as soon as it is writable.
+/// Adopts Patroni's leader as the primary as soon as it is writable.
 void plan_runner::follow_manager()
 {
     const auto* const leader = observed_.managers_leader();
@@ -251,12 +256,14 @@ void plan_runner::follow_manager()
     if (is_recorded && condition() != primary_condition::other_history) return;
     poll(*leader, state_.plan_begun);
     if (!leader->is_writable() || leader->is_lost) return;
-    // Patroni lists a dead leader until its lease ends, and the address may be reused before.
+    // Check the system identifier: Patroni lists a dead leader until its lease ends, and another
+    // cluster may reuse the address before that.
     const auto reported = observed_.manager->system_identifier;
     const auto expected = reported != 0 ? reported : record_.system_identifier;
     if (leader->config.is_discovered && leader->facts.system_identifier != expected) return;
     if (!record_.has_history) {
-        // A restart discards a discovered primary, so only the servers can refute a stale report.
+        // pgtorii forgets a discovered primary when it restarts, so only probes of all servers can
+        // show that Patroni's report is stale.
         if (config_.discovers() && (!observed_.is_complete || successor_of(*leader, observed_)))
             return;
         return tracking_.start_history(*leader);
@@ -272,8 +279,8 @@ void plan_runner::follow_manager()
     adopt(*leader);
 }
 
-/// A discovered leader that has only changed its address is a new node, but its history goes on.
-/// As after any restart, check_restart() notices lost WAL.
+/// Handles a discovered Patroni leader that has only changed its address: it gets a new node ID,
+/// but this is no failover. As after any restart, check_restart() notices lost WAL.
 bool plan_runner::follow_new_address(const server_evidence& leader)
 {
     const auto* const old = primary();
@@ -367,10 +374,10 @@ bool plan_runner::finish(const server_evidence& server)
                 fmt::format("Stop it, and run pcp_recovery_node {}, or pgtorii rejoin on its host.",
                             old));
     }
-    return false;  // the probe results predate this record
+    return false;  // stop here: the probe results predate the change of primary
 }
 
-/// Cancels the plan. standby_upkeep then undoes its changes on the servers.
+/// Cancels the failover or switchover. standby_upkeep then undoes its changes on the servers.
 bool plan_runner::cancel_plan(const std::string& why)
 {
     enter(plan_step::none);

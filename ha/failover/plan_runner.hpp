@@ -17,22 +17,22 @@ public:
     enum class seal_state : std::uint8_t { ordered, sealed, has_no_sender };
     struct step_progress {
         clock::time_point begun{};
-        /// The IDs of the orders that this step waits for.
+        /// The IDs of the actions on servers (`failover_order`) that this step waits for.
         std::vector<std::uint64_t> awaited{};
         std::optional<order_result> result{};  ///< The combined result; any failure prevails.
-        clock::time_point ended{};             ///< When the last awaited order ended.
+        clock::time_point ended{};             ///< When the last awaited action ended.
         /// The LSN that the candidate must reach in this step.
         std::uint64_t target_lsn = 0;
         int attempt_count = 0;
         std::optional<clock::time_point> demoted_at{};  ///< The old primary was seen as a standby.
-        std::string seal{};                             ///< The token of this step's seals.
-        std::map<int, seal_state> sealed{};             ///< By node.
+        std::string seal{};                  ///< Marks the standbys that this step has sealed.
+        std::map<int, seal_state> sealed{};  ///< By node.
         /// The nodes that were ordered to fetch WAL up to `target_lsn`.
         std::vector<int> fetched{};
         clock::time_point fetched_at{};
         std::string seal_failure{};  ///< The last error from sealing a standby.
 
-        /// Returns the time from which probes show the effects of this step's orders.
+        /// Returns the time from which probes show the effects of this step's actions.
         clock::time_point settled() const { return std::max(begun, ended); }
     };
     /// A candidate that pcp_promote_node has named.
@@ -46,7 +46,8 @@ public:
         /// synchronous commits.
         std::uint64_t safe_in_plan = 0;
         std::uint64_t safe_lsn = 0;  ///< The end of its WAL at that time.
-        bool was_sealed = false;     ///< Seals have kept the old primary from committing since.
+        bool was_sealed =
+            false;  ///< Since then no standby could confirm the old primary's commits.
         /// Why that finding was not a complete proof; empty if it was.
         std::string unproven{};
         /// The end of the old primary's last commit in a canceled switchover to this candidate. It
@@ -64,7 +65,7 @@ public:
         /// The primary_conninfo for the old primary. It is not stored, as it may have a password.
         std::string demotion_conninfo{};
         fence_state fencing = fence_state::due;  ///< Reset for each plan.
-        /// The event number of the last failover that has sealed a standby.
+        /// The event number of the last failover that has cut a standby off from the old primary.
         std::uint64_t sealing_plan = 0;
         std::string promotion_failure{};  ///< The last promotion error in this plan.
     };
@@ -85,16 +86,18 @@ public:
     }
 
     void resume();
-    /// Returns true if the current step was waiting for the order.
+    /// Takes the result of an action on a server. Returns true if the current step was waiting for
+    /// it.
     bool on_result(const running_order& ended);
     /// Adopts the primary that Patroni has chosen.
     void follow_manager();
     void update();
     bool cancel_plan(const std::string& why);
 
-    // promotion_request.cpp
+    // Returns why pcp_promote_node is refused for this server, if it is. See promotion_request.cpp.
     outcome refuses_promotion(const server_evidence& server) const;
-    /// Begins or redirects a plan, to promote the node that an administrator has named.
+    /// Begins or redirects a failover or switchover, to promote the node that an administrator has
+    /// named.
     void name_candidate(const admin_request& request);
     void send_answers();
 
@@ -114,14 +117,16 @@ protected:
 
     void begin(plan_step first, bool is_switchover, std::string cause);
     void enter(plan_step next);
+    /// These start an action on a server or a script, and make the current step wait for it.
     void await(failover_order order);
     bool await_command(std::string parameter, const std::string& command);
     bool proceed_with_candidate(const server_evidence& next);
-    /// Ends the plan with a server that is already writable as the new primary.
+    /// Ends the failover with a server that is already writable as the new primary.
     bool adopt(const server_evidence& server);
     bool finish(const server_evidence& server);
     bool end_if_primary_is_back();
     bool follow_new_address(const server_evidence& leader);
+    /// Answers pcp_promote_node, if it is waiting.
     void answer(outcome result);
 
     part_state& state_;

@@ -23,7 +23,8 @@ private:
     std::string reason_to_wait(int node);
     bool wait_for_candidate(const candidate& standby, const candidate& promoted);
 
-    // sealing_steps.cpp
+    // Cutting the standbys off from the old primary ("sealing"), and copying missing WAL between
+    // them. Defined in sealing_steps.cpp.
     bool needs_seal(const server_evidence& server) const;
     bool begin_sealing();
     bool begin_fetching(wal_transfer transfer);
@@ -35,6 +36,7 @@ class switchover_steps : plan_runner {
 public:
     using plan_runner::plan_runner;
 
+    /// Checks the preconditions, without changing anything.
     bool check();
     /// Waits for the open transactions on the old primary to end.
     bool leave();
@@ -53,7 +55,7 @@ private:
     bool has_replayed_target();
     bool cancel_on_timeout();
 
-    // demotion_steps.cpp
+    // Restarting the old primary as a standby. Defined in demotion_steps.cpp.
     std::string name_after_demotion() const;
     std::string objection_to_demotion() const;
     bool begin_demotion();

@@ -13,7 +13,8 @@ namespace {
 using namespace std::chrono_literals;
 using config::message_level;
 
-/// New positions are stored at most this often, unless the primary has advanced this far.
+/// New LSNs are written to the state file at most once per position_period, unless the primary has
+/// advanced by position_step bytes.
 constexpr clock::duration position_period = 1s;
 constexpr std::uint64_t position_step = 256 * 1024;
 
@@ -31,8 +32,9 @@ bool is_one_cluster(const cluster_evidence& observed)
 
 }  // namespace
 
-/// A primary sends only WAL that it has flushed. If it has less after a restart than a standby has
-/// replayed, it was restored from a backup, or its name leads to another server.
+/// Checks whether a restarted primary has lost WAL. A primary sends only WAL that it has flushed.
+/// If it has less after a restart than a standby has replayed, it was restored from a backup, or
+/// its name leads to another server.
 void primary_tracking::check_restart()
 {
     const auto* const server = record_.has_history ? primary() : nullptr;
@@ -96,7 +98,7 @@ void primary_tracking::forget_other_cluster(const std::function<void()>& end_pla
         !has_own && foreign_count > 0 &&
         (is_moved || is_one_cluster(observed_) ||
          (state_.allows_new_cluster && (foreign_count == count || has_standby)));
-    // With one server there is nothing to choose from.
+    // A single configured server is accepted even with another history: there is no alternative.
     const bool is_alone = count == 1 && condition() == primary_condition::other_history;
     if (primary() && !is_reinitialized && !is_alone) return;
     if (record_.plan.is_active()) end_plan();
@@ -174,8 +176,8 @@ void primary_tracking::infer_down_primary()
     assumed.facts = {};
     assumed.facts.system_identifier = newest->facts.system_identifier;
     assumed.facts.timeline = newest->facts.timeline;
-    // The primary's synchronous_standby_names is unknown. If all standbys respond, assuming the
-    // worst costs nothing.
+    // The primary's synchronous_standby_names is unknown. If all standbys respond, assume "*": that
+    // is the safest value, and cannot block the failover.
     assumed.facts.synchronous_names = down_count == 1 ? "*" : newest->facts.synchronous_names;
     start_history(assumed);
 }
@@ -235,7 +237,8 @@ void primary_tracking::set_primary(const server_evidence& server)
     }
     std::erase_if(record_.moved,
                   [&](const moved_standby& each) { return each.candidate == server.id(); });
-    // The standbys of a canceled switchover return to the same primary.
+    // Standbys that a canceled switchover has repointed go back to their previous upstream only if
+    // the primary is unchanged.
     for (auto& each : record_.moved) {
         if (old != server.id()) each.host.clear();
     }
@@ -244,7 +247,8 @@ void primary_tracking::set_primary(const server_evidence& server)
     // A timeline number that is used twice no longer shows which history a server has.
     const bool reuses_timeline = record_.has_history && !is_foreign(record_, server.facts) &&
                                  server.facts.timeline <= record_.timeline && record_.timeline != 0;
-    // An abandoned candidate may have taken the same number, and passed it on to its standbys.
+    // An abandoned candidate may have taken the same timeline number, and passed it on to its
+    // standbys.
     const bool may_share_timeline = std::ranges::any_of(observed_.servers, [&](const auto& each) {
         return each.id() != server.id() && record_.node(each.id()).was_abandoned &&
                !each.is_standby();
@@ -286,7 +290,7 @@ void primary_tracking::track_primary()
          primary()->facts.timeline == record_.timeline);
     if (!is_own || !primary()->is_writable()) return;
     if (record_.plan.step == plan_step::promoting && record_.plan.candidate == record_.primary)
-        return;  // finish() takes its new timeline
+        return;  // plan_runner::finish() records the new timeline
     const auto& server = *primary();
     if (server.facts.lsn != 0 && server.facts.start_time != record_.start_time)
         return;  // it has restarted, and has not been checked for lost WAL yet

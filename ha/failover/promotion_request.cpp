@@ -1,4 +1,4 @@
-// How pcp_promote_node begins or changes a plan.
+// How pcp_promote_node begins or changes a failover or switchover.
 
 #include "ha/failover/plan_runner.hpp"
 
@@ -49,7 +49,8 @@ void plan_runner::name_candidate(const admin_request& request)
     auto& plan = record_.plan;
     const auto& server = *observed_.find(request.node);
     const bool is_blocked = plan.is_active() && !is_plan_running(record_);
-    // A pause alone has not warned the administrator of any loss.
+    // A failover that is blocked only because it is paused has warned of no data loss, so this
+    // request does not count as accepting one.
     const bool is_only_paused = record_.is_paused && plan.step == plan_step::choosing &&
                                 choose_candidate(record_, observed_, rules(), true).node >= 0;
     answer(not_promotable("another promote request has replaced it"));

@@ -14,7 +14,7 @@ using config::message_level;
 using order_kind = failover_order::kind;
 
 constexpr clock::duration promotion_retry_delay = 5s;
-/// pcp_promote_node returns after this time, although the plan continues.
+/// pcp_promote_node returns after this time, although the promotion continues.
 constexpr clock::duration promote_answer_timeout = 60s;
 
 }  // namespace
@@ -63,7 +63,8 @@ bool promotion_steps::is_unprepared() const
     return rules().owns_standby_names() && !record_.plan.is_prepared;
 }
 
-/// A probe, not the result of the order, shows whether the promotion has succeeded.
+/// Promotes the candidate. Success is judged by a probe, not by the result of pg_promote() or the
+/// script.
 bool promotion_steps::promote()
 {
     auto& plan = record_.plan;
@@ -77,7 +78,8 @@ bool promotion_steps::promote()
     }
     if (next->is_writable() && !is_foreign(record_, next->facts)) return finish(*next);
     poll(*next, std::max(step_.begun, step_.ended));
-    // A script does not expect to promote the node that has failed.
+    // Promote a demoted old primary by SQL: failover_command does not expect the failed node to be
+    // the new primary.
     const bool is_by_script = !rules().failover_command.empty() &&
                               !(next == primary() && record_.node(next->id()).has_standby_signal);
     const bool is_running = !step_.awaited.empty();
@@ -157,12 +159,13 @@ bool promotion_steps::await_promotion(const server_evidence& next)
     return false;
 }
 
-/// No session has written to the candidate. If it turns out to be promoted, it is treated like any
-/// server that was promoted outside pgtorii.
+/// Abandons the promotion of the candidate, to which no session has written. If it turns out to be
+/// promoted, it is treated like any server that was promoted outside pgtorii.
 bool promotion_steps::give_up_candidate(const std::string& why)
 {
     if (planned_candidate()) record_.edit(planned_candidate()->id()).was_abandoned = true;
-    // A primary that has stopped with standby.signal commits nothing more.
+    // An old primary that has stopped with standby.signal commits nothing more, so remember its
+    // last commit for a later check of this candidate.
     if (const auto* const old = primary(); record_.plan.is_switchover && planned_candidate() &&
                                            old && record_.node(old->id()).has_standby_signal &&
                                            (old->is_absent || old->is_standby()))

@@ -25,12 +25,14 @@ bool failover_steps::needs_seal(const server_evidence& server) const
     const bool is_member = node.sync == sync_role::member;
     if (is_member && record_.sync.is_owned) return true;
     if (std::ranges::count(step_.fetched, server.id()) > 0) return true;
-    // A cascaded standby gets no more WAL once its upstream is sealed, and keeps following it.
+    // A cascaded standby needs no seal: it gets no more WAL once its upstream is cut off from the
+    // old primary.
     const auto* const sender = sender_of(record_, observed_, server);
     return !(sender && sender->is_standby()) && (is_member || node.state != node_state::detached);
 }
 
-/// Returns whether there is an order to wait for.
+/// Starts sealing the standbys: cutting them off from the old primary. Returns whether there is an
+/// action to wait for.
 bool failover_steps::begin_sealing()
 {
     if (!rules().seals_standbys()) return false;

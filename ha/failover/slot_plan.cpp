@@ -102,8 +102,9 @@ struct slot_planner {
                record.slots.size() < copy_count_max;
     }
 
-    /// Only recreating a slot clears the xmin of its last user. A new slot begins at the last
-    /// checkpoint, so the old one is kept while an absent standby can still catch up from it.
+    /// Advances or recreates a slot that is kept in case of a failover. Only recreating a slot
+    /// clears the xmin of its last user. A new slot begins at the last checkpoint, so the old one
+    /// is kept while an absent standby can still catch up from it.
     void update_copy(const slot_row& copy, std::uint64_t needed, bool is_owner_present)
     {
         const auto target =
@@ -122,7 +123,8 @@ struct slot_planner {
         const bool is_rejoining =
             std::ranges::count(record.slots, created_slot{node, owner.id()}) > 0;
         if (is_rejoining) return;
-        // The order that repoints a standby replaces its slot.
+        // An invalid slot is not replaced here while its standby awaits repointing, which replaces
+        // it.
         if (is_copy(slot.name) && slot.is_invalid && state.needs_repointing && !owner.is_standby())
             changes.push_back({drop, slot.name});
         else if (slot.is_invalid && owner.is_standby() && !state.needs_repointing)
@@ -136,7 +138,8 @@ struct slot_planner {
         const auto* const original = physical_slot(*primary, name);
         const bool is_for_primary = owner == record.primary;
         const bool retains = original && !original->is_invalid && original->restart_lsn != 0;
-        // pg_rewind takes a former primary back to the last checkpoint before the fork.
+        // The slot for the primary retains WAL from the last checkpoint, because pg_rewind takes a
+        // former primary back to the checkpoint before the fork.
         const auto needed =
             retains && !is_for_primary ? original->restart_lsn : survey_of_node.redo_lsn;
         const bool is_wanted = is_for_primary || retains;
@@ -172,7 +175,8 @@ struct slot_planner {
         }
     }
 
-    /// A former primary's own failover slot keeps PostgreSQL from synchronizing that slot.
+    /// Drops the logical failover slots left on a former primary, which keep PostgreSQL from
+    /// synchronizing the new primary's slots of the same names.
     void drop_superseded_slots()
     {
         if (!primary || !is_current_standby(record, *observed.find(node))) return;

@@ -13,10 +13,10 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::chrono::seconds slot_round_period{5};
-/// The period while no server has a slot. A standby that begins to use one restarts its WAL
-/// receiver, which triggers a round.
+/// How often replication slots are read while no server has one. A standby that begins to use one
+/// restarts its WAL receiver, which triggers an earlier read.
 constexpr std::chrono::seconds slotless_round_period{300};
-/// The minimum interval between rounds when the topology changes.
+/// The minimum interval between two reads of the slots when the topology changes.
 constexpr std::chrono::seconds slot_round_interval_min{1};
 
 }  // namespace
@@ -40,8 +40,8 @@ void slot_rounds::on_result(const running_order& ended)
                 result.cause);
 }
 
-// Rounds continue during a pause or a blocked failover, because a copy that is not advanced retains
-// WAL.
+// Slots are maintained even while failover is paused or blocked, because a standby's copy of a slot
+// retains WAL unless it is advanced.
 void slot_rounds::update()
 {
     if (is_running(failover_order::kind::maintain_slots)) return;
@@ -103,8 +103,8 @@ void slot_rounds::end_round(slot_surveys surveys)
     }
 }
 
-/// Without copies, the slots that the standbys had on a demoted primary are recorded once, so that
-/// slot_upkeep drops each when its standby has moved.
+/// If slots are not copied to standbys, the slots that the standbys had on a demoted primary are
+/// recorded once, so that slot_upkeep drops each when its standby has moved.
 void slot_rounds::clear_demoted_primary(const slot_surveys& surveys)
 {
     const int old = record_.previous_primary;

@@ -30,7 +30,7 @@ public:
 
     slot_rounds(const machine_part& step, part_state& saved) : machine_part(step), state_(saved) {}
 
-    /// Handles the result of a maintain_slots order.
+    /// Handles the result of reading or changing one server's slots.
     void on_result(const running_order& ended);
     void update();
 

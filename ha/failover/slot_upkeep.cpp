@@ -58,8 +58,8 @@ void slot_upkeep::on_result(const running_order& ended)
                         result.created_slot, order.other, order.node));
 }
 
-/// When a standby is repointed, the copy becomes its real slot and retains all WAL that it needs. A
-/// standby that is past the fork will never use the slot.
+/// When a standby is repointed, the copy of its slot on the new upstream becomes its real slot and
+/// retains all WAL that it needs. A standby that is past the fork will never use the slot.
 void slot_upkeep::claim_copy(const running_order& ended)
 {
     const auto& order = ended.order;
@@ -70,7 +70,8 @@ void slot_upkeep::claim_copy(const running_order& ended)
         found->standby = order.node;
 }
 
-/// pgtorii rejoin has created the slot that this standby will use on the primary.
+/// Records the slot that pgtorii rejoin has created on the primary for this standby. Its name is
+/// looked up later.
 outcome slot_upkeep::adopt_slot(int standby)
 {
     if (!rules().is_managed || !primary() || standby == record_.primary ||
@@ -113,8 +114,8 @@ void slot_upkeep::drop_obsolete_slots()
     });
     for (const auto& slot : record_.slots) {
         if (is_kept_copy(record_, observed_, rules(), slot)) continue;
-        // A copy looks active while it is being advanced. An abandoned copy is dropped even during
-        // a pause, because it retains WAL.
+        // A slot without a standby is an abandoned failover copy. It looks active while it is being
+        // advanced, so wait for that. It retains WAL, so drop it even while failover is paused.
         if (slot.standby < 0 ? is_running(maintain_slots) : record_.is_paused) continue;
         const bool is_moving =
             is_busy(slot.standby) ||

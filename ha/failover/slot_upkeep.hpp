@@ -20,7 +20,7 @@ public:
 
     slot_upkeep(const machine_part& step, part_state& saved) : machine_part(step), state_(saved) {}
 
-    /// Call it for every order that has ended.
+    /// Call it for every action on a server that has ended.
     void on_result(const running_order& ended);
     void update();
     /// Records the replication slot that pgtorii rejoin has created for this standby.

@@ -26,7 +26,8 @@ bool is_slot_active(const slot_survey& server, const std::string& name)
     return slot && slot->is_active;
 }
 
-/// Returns the slot that takes the place of the primary's own; empty if there is none yet.
+/// Returns the slot that replaces the primary's own in synchronized_standby_slots; empty if there
+/// is none yet.
 std::string substitute_slot(const cluster_record& record, const cluster_evidence& observed,
                             const slot_survey& primary, const slot_names& configured)
 {

@@ -11,8 +11,9 @@
 /// synchronized_standby_slots: the physical slots that logical failover slots wait for.
 namespace pgtorii::ha {
 
-/// Returns nullopt if the setting is right. A primary must wait neither for its own slot nor for a
-/// former primary that has not returned. A standby gets the administrator's value back.
+/// Returns the change that the setting needs on this server, or nullopt. A primary must wait
+/// neither for its own slot nor for a former primary that has not returned. A standby gets the
+/// administrator's value back.
 std::optional<standby_slots_change> adapt_standby_slots(const cluster_record& record,
                                                         const cluster_evidence& observed,
                                                         const slot_survey& server);

@@ -13,8 +13,8 @@ using config::message_level;
 
 /// A cascaded standby follows its sender to the new timeline within this time.
 constexpr clock::duration cascade_timeout = 7s;
-/// Retries are limited, because the candidate of a switchover and its slots may be permanently
-/// gone.
+/// Limits the attempts to undo the repointing of a standby, because the candidate of the canceled
+/// switchover and its slots may be permanently gone.
 constexpr int restore_count_max = 5;
 
 }  // namespace
@@ -85,7 +85,8 @@ void standby_upkeep::undo_changes()
     using enum failover_order::kind;
     const bool is_idle = record_.has_history && !record_.plan.holds_clients();
     for (const auto& each : observed_.servers) {
-        // The read-only setting may also have been copied, by pg_basebackup or pg_rewind.
+        // pg_basebackup or pg_rewind may have copied the read-only setting of a fenced primary to
+        // this server, so remove it here too.
         const auto fenced = each.facts.fenced_timeline;
         const bool is_left_over = fenced != 0 && each.facts.may_alter_system &&
                                   (each.facts.in_recovery || fenced != each.facts.timeline);
@@ -112,7 +113,8 @@ void standby_upkeep::undo_changes()
     }
 }
 
-/// Unseals the standbys if the primary has not changed. Otherwise repoint_standbys() repoints them.
+/// Lets the standbys that a failover has cut off ("sealed") stream again if the primary has not
+/// changed. Otherwise repoint_standbys() handles them.
 void standby_upkeep::remove_seals()
 {
     for (const auto& each : observed_.servers) {
@@ -148,7 +150,8 @@ void standby_upkeep::repair_cascades()
 }
 
 /// Points standbys at a new primary. A standby that has followed it once is not changed again. If a
-/// script is responsible, only the standbys that it has left sealed are repointed.
+/// script is responsible, only the standbys that it has left sealed (cut off from any upstream) are
+/// repointed.
 void standby_upkeep::repoint_standbys()
 {
     const bool commits_wait = lacks_synchronous_standbys(primary()->facts);
@@ -200,7 +203,7 @@ void standby_upkeep::finish_repointing(const server_evidence& standby)
 void standby_upkeep::run_follow_commands()
 {
     if (record_.plan.holds_clients() || condition() != primary_condition::fit ||
-        is_busy(record_.primary) ||  // a script would copy its seal
+        is_busy(record_.primary) ||  // a script would copy its still disabled primary_conninfo
         is_busy(-1, "follow_primary_command") ||
         is_busy(record_.previous_primary, "failover_command"))
         return;
@@ -231,7 +234,7 @@ void standby_upkeep::end_command(const running_order& ended)
                              : fmt::format("{} has failed: {}", ended.parameter, result.cause);
 }
 
-/// Handles the result of an order that no plan step waits for.
+/// Handles the result of an action on a server that no failover or switchover step waits for.
 void standby_upkeep::end_order(const running_order& ended)
 {
     using enum failover_order::kind;
@@ -243,12 +246,12 @@ void standby_upkeep::end_order(const running_order& ended)
     if (order.what != follow && order.what != restore && order.what != unseal &&
         order.what != unfence && order.what != undo_demotion)
         return;
-    if (order.what == follow && order.other != record_.primary) {  // its plan was canceled
+    if (order.what == follow && order.other != record_.primary) {  // from a canceled promotion
         state_.nodes[order.node].retry_at = when_.now;  // requires a new probe of its LSN
         return;
     }
     auto& times = state_.nodes[order.node];
-    if (result.had_no_effect) {  // the next probe shows its seal
+    if (result.had_no_effect) {  // primary_conninfo has changed meanwhile: probe, then retry
         times.retry_at = when_.now + 1s;
         return;
     }

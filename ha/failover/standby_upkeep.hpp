@@ -9,10 +9,10 @@ namespace pgtorii::ha {
 class standby_upkeep : machine_part {
 public:
     struct node_entry {
-        clock::time_point retry_at{};  ///< When the next order may be issued.
-        int failure_count = 0;         ///< Consecutive failed orders.
-        bool is_unfenced = false;  ///< `unfence` has succeeded, but no probe has confirmed that.
-        int sender = -1;           ///< The last server that it was seen to stream from.
+        clock::time_point retry_at{};  ///< When the next action on this server may start.
+        int failure_count = 0;         ///< Consecutive failed actions.
+        bool is_unfenced = false;      ///< It was made writable again; no probe has confirmed that.
+        int sender = -1;               ///< The last server that it was seen to stream from.
         /// When the cleanup after repointing may be tried next.
         clock::time_point finish_repointing_at{};
     };
@@ -28,7 +28,7 @@ public:
     {
     }
 
-    /// Call it for every order that has ended.
+    /// Call it for every action on a server that has ended.
     void on_result(const running_order& ended, bool was_awaited);
     void update();
     /// Returns true while the changes of a canceled failover or switchover are being undone.
@@ -37,6 +37,7 @@ public:
 private:
     void undo_demotions();
     void undo_changes();
+    /// Lets standbys that a failover has cut off stream again.
     void remove_seals();
     void repair_cascades();
     void repoint_standbys();

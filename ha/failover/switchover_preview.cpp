@@ -31,7 +31,7 @@ switchover_preview failover_machine::preview(int node, const cluster_evidence& o
     return found;
 }
 
-/// A switchover loses no WAL, so the priority comes before the position.
+/// Picks the best standby. A switchover loses no WAL, so the priority matters more than the LSN.
 switchover_preview failover_machine::preview_best(const cluster_evidence& observed,
                                                   const cluster_config& config, moment when) const
 {

@@ -14,7 +14,7 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::chrono::seconds catch_up_timeout{10};
-/// Patroni may answer before its new leader is writable.
+/// The wait for Patroni's new leader to become writable after Patroni has answered the request.
 constexpr std::chrono::seconds delegation_timeout{30};
 
 /// Returns true if replay is delayed or paused. After it is repointed, such a standby streams only
@@ -126,7 +126,7 @@ bool switchover_steps::cancel_on_timeout()
 bool switchover_steps::check()
 {
     if (!are_all_fresh(step_.begun) || !step_.awaited.empty()) return false;
-    // Wait until the changes of an earlier plan have been undone.
+    // Wait until the changes of an earlier failover or switchover have been undone.
     if (record_.is_fenced || record_.node(record_.primary).has_standby_signal || is_busy(-1))
         return has_passed(step_.begun + catch_up_timeout) &&
                cancel_plan(
@@ -135,7 +135,8 @@ bool switchover_steps::check()
     if (step_.target_lsn == 0) step_.target_lsn = primary()->facts.lsn;
     if (!has_replayed_target()) return cancel_on_timeout();
     if (!step_.result && rules().moves_standbys()) {
-        // A startup process that waits for a query does not act on a new primary_conninfo.
+        // Wait for busy standbys to catch up: while a query blocks replay, a new primary_conninfo
+        // has no effect.
         for (const auto* each : standbys_to_repoint()) {
             if (each->facts.replay != replay_activity::busy || each->facts.lsn >= step_.target_lsn)
                 continue;
@@ -177,7 +178,7 @@ bool switchover_steps::leave()
     return true;
 }
 
-/// Asks Patroni to perform the switchover. follow_manager() ends the plan when the new leader is
+/// Asks Patroni to perform the switchover. follow_manager() ends it when the new leader is
 /// writable.
 bool switchover_steps::delegate()
 {
@@ -225,8 +226,9 @@ bool switchover_steps::catch_up()
     return true;
 }
 
-/// The standbys move after the last commit and before the promotion. The old primary keeps writing
-/// WAL, such as checkpoints, and a standby that received any past the fork would need pg_rewind.
+/// Waits for the standbys to be repointed to the candidate, which happens after the last commit and
+/// before the promotion. The old primary keeps writing WAL, such as checkpoints, and a standby that
+/// received any past the fork would need pg_rewind.
 bool switchover_steps::gather()
 {
     if (!step_.awaited.empty()) return false;

@@ -45,8 +45,8 @@ bool synchronous_choice::is_connected(const server_evidence& standby) const
     });
 }
 
-/// Both ends of a broken connection report "streaming" until wal_sender_timeout, so progress is
-/// checked too.
+/// Whether the standby streams from the primary. Both ends of a broken connection report
+/// "streaming" until wal_sender_timeout, so progress is checked too.
 bool synchronous_choice::is_healthy(const server_evidence& standby)
 {
     auto& own =

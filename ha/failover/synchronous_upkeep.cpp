@@ -40,7 +40,7 @@ void synchronous_upkeep::update()
     if (state_.pending &&
         (state_.pending->epoch != record_.epoch || state_.pending->timeline != record_.timeline))
         state_ = {};
-    if (plan.forbids_writes()) clear_alert("asynchronous");  // the plan's event takes over
+    if (plan.forbids_writes()) clear_alert("asynchronous");  // the failover's event replaces it
     const auto* const next = observed_.find(plan.candidate);
     if (plan.step == plan_step::promoting && next && !plan.is_prepared)
         return prepare_candidate(*next);
@@ -119,8 +119,8 @@ void synchronous_upkeep::maintain_primary()
     update_alert(choice, !standbys.empty());
 }
 
-/// Takes the lock, weakens the recorded guarantee, and sets synchronous_standby_names on the
-/// server. Returns null until all three are done.
+/// Takes the setting's advisory lock, weakens the recorded guarantee, and sets
+/// synchronous_standby_names on the server. Returns null until all three are done.
 const order_result* synchronous_upkeep::apply(const server_evidence& server,
                                               const std::string& setting)
 {
@@ -160,7 +160,8 @@ const order_result* synchronous_upkeep::apply(const server_evidence& server,
 bool synchronous_upkeep::has_passed_barrier(const synchronous_choice::standby_list& standbys,
                                             std::uint64_t lsn)
 {
-    // Without any standby, a higher minimum LSN would only block a failover that loses nothing.
+    // With no standby left, do not finish the change: it would raise the LSN that a candidate must
+    // have, and so block a failover that loses nothing.
     if (standbys.empty() && record_.sync.count > 0) return false;
     const auto count = std::ranges::count_if(standbys, [&](const server_evidence* each) {
         poll(*each, state_.ended_at);

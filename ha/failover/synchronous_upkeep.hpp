@@ -19,14 +19,14 @@ public:
         int node = -1;
         std::uint64_t epoch = 0;
         std::uint32_t timeline = 0;
-        std::uint64_t order = 0;               ///< The ID of the last order.
+        std::uint64_t order = 0;               ///< The ID of the last action on the server.
         std::optional<std::string> setting{};  ///< Set from step 2 on.
         std::optional<order_result> result{};
     };
     struct part_state {
         synchronous_choice::part_state standbys{};
         std::optional<change> pending{};
-        clock::time_point ended_at{};  ///< When the last order ended.
+        clock::time_point ended_at{};  ///< When the last action ended.
         std::string failure{};         ///< The error of the last change.
     };
 

@@ -37,7 +37,7 @@ void cluster_state::note_addresses(record& node, const observation& observed)
     if (observed.addresses.empty() || observed.addresses == node.addresses) return;
     if (!node.addresses.empty() &&
         !std::ranges::is_permutation(observed.addresses, node.addresses)) {
-        // A reader endpoint changes its address all the time.
+        // Do not log this for a load-balanced reader endpoint, whose address changes all the time.
         if (!node.is_several) tell(cluster_event::kind::node_renamed, node);
         node.successor_generation = node.generation = ++node.generation_max;
         node.has_moved = true;
@@ -48,7 +48,7 @@ void cluster_state::note_addresses(record& node, const observation& observed)
 }
 
 /// Once the primary stops accepting connections, new ones may reach a different server at its
-/// address.
+/// address. Give them a new generation number, to tell them from the old connections.
 void cluster_state::expect_successor(record& node) const
 {
     if (node.config.id == primary_ && !is_raw() && !node.successor_generation)
@@ -80,7 +80,8 @@ void cluster_state::close_old_connections(record& node, std::optional<std::uint3
     node.generation = ++node.generation_max;
     node.generation_min = std::max(node.generation_min, kept.value_or(node.generation));
     if (!node.config.always_primary) return;
-    // Connections through a reader endpoint may lead to the new primary, or to the former one.
+    // Close the other nodes' connections too: through a reader endpoint they may lead to the new
+    // primary, or to the former one.
     for (auto& other : records_) {
         if (&other != &node && !other.config.is_discovered)
             other.generation_min = other.generation = ++other.generation_max;

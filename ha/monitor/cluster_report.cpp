@@ -22,6 +22,7 @@ std::string host_and_port_of(const node_config& node)
 
 }  // namespace
 
+// Queues an event about a server for the log, as do the tell_*() functions below.
 void cluster_state::tell(cluster_event::kind what, const record& node, std::string cause)
 {
     events_.push_back({.what = what,
@@ -35,7 +36,8 @@ void cluster_state::tell_returns()
 {
     for (auto& node : records_) {
         const bool has_returned = std::exchange(node.has_returned, false);
-        // For a node that may not be used, the reason is logged instead.
+        // Log the return only of a usable node. For the others, tell_fitness() logs why they are
+        // not.
         if (has_returned && unfitness_of(node) == down_reason::none)
             tell(cluster_event::kind::node_up, node);
     }
@@ -149,7 +151,8 @@ node_view cluster_state::describe(const record& node, double weight_sum) const
     out.status = status_of(node);
     if (out.status == node_status::down) out.why_down = why_down(node);
     out.role = role_of(node);
-    // Before the first health check, and while they are skipped, the replication check is used.
+    // Whether the server responds is taken from the health check, or from the replication check
+    // (sr_check) if health checks have not run yet or are skipped.
     const bool is_checked =
         node.config.health_period.count() > 0 && node.check.number > 0 && !is_detached(node);
     out.answers = (is_checked ? node.check : node.look).found == verdict::answered;
@@ -265,8 +268,8 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
             next->outage.stalled_since = view_->outage.stalled_since;
     }
     if (next->primary >= 0) {
-        // Without timelines to compare, any other server may lack commits. The primary's node ID
-        // then stands in for the count, so that the value changes with the primary.
+        // loss_count changes whenever commits may have been lost. Without timelines to compare,
+        // that is true of every change of primary, so the primary's node ID serves as the value.
         next->loss_count =
             compares_histories() ? decided_.loss_count : static_cast<std::uint64_t>(primary_);
         next->is_synchronous = decided_.sync.count > 0 || decided_.sync.is_owned ||

@@ -1,4 +1,5 @@
-// Decides which servers sessions may use, from the record and this process's own probes.
+// Decides which servers sessions may use, from the stored failover decisions and this process's own
+// probes.
 
 #include "ha/monitor/cluster_state.hpp"
 

@@ -64,7 +64,7 @@ int cluster_state::original_of(const record& node) const
         if (&other == &node || other.facts.start_time != node.facts.start_time ||
             other.facts.system_identifier != node.facts.system_identifier)
             continue;
-        // The previous address of a leader may go on working.
+        // Patroni's leader is no duplicate of its previous address, which may go on working.
         if (is_leader && other.config.is_discovered) continue;
         const bool precedes = other.config.is_discovered
                                   ? other.config.id < node.config.id && !other.config.is_draining
@@ -108,8 +108,8 @@ void cluster_state::verify(record& node)
     auto& discovered = node.discovered;
     if (discovered.objection == down_reason::none) discovered.objected_at = now_;
     discovered.objection = objection_to(node);
-    // Where pgtorii follows the roles, a second address of the primary would look like a split
-    // brain.
+    // No grace period for a duplicate if pgtorii detects the primary itself: a second address of
+    // the primary would look like a split brain.
     const bool has_grace =
         discovered.objection != down_reason::foreign_system &&
         (discovered.objection != down_reason::duplicate || !compares_histories());
@@ -177,7 +177,8 @@ void cluster_state::describe_discovered(node_view& out, const record& node) cons
     out.is_astray = out.is_astray || is_in_doubt;
     out.is_closed = out.is_closed || is_in_doubt || node.config.is_draining;
     if (!discovered.lag || !config_.delay.by_time) return;
-    // If the reports have stopped, assume that replay has made no progress since the last one.
+    // If the discovery source's lag reports have stopped, assume that replay has made no progress
+    // since the last one.
     const auto age =
         std::chrono::floor<std::chrono::microseconds>(now_ - discovered.lag_reported_at);
     const auto lag = age > 2 * config_.discovery_period ? *discovered.lag + age : *discovered.lag;

@@ -7,7 +7,7 @@
 namespace pgtorii::ha {
 namespace {
 
-/// Returns an empty outage if nothing is wrong with the server itself.
+/// Explains why clients cannot use this server; empty if nothing is wrong with the server itself.
 outage explain_server(const node_view& node, const server_evidence& server)
 {
     const auto state = [&node](std::string_view text, std::string hint = {}) {
@@ -53,7 +53,8 @@ void add_sentence(std::string& text, std::string_view sentence)
     text += sentence;
 }
 
-/// Describes the primary, or all servers if that is not enough.
+/// Explains what is wrong with the primary, or with every server if no primary is known or all are
+/// down.
 outage explain_servers(const cluster_view& view, int primary, const cluster_evidence& observed)
 {
     outage all;
@@ -114,7 +115,8 @@ outage explain_outage(const cluster_view& view, const cluster_record& record,
         now < observed.started + rules.startup_grace)
         return found;
     found.stalled_since = now;
-    // In other cases, a restart or a promotion by other means may be under way.
+    // Only these cases certainly need an administrator. In the others, a restart or a promotion
+    // outside pgtorii may be under way.
     found.needs_administrator = is_blocked && (is_rejected || may_promote);
     return found;
 }

@@ -11,8 +11,9 @@ void write_health::on_facts(const server_facts& facts, clock::time_point begun,
                             clock::time_point ended)
 {
     constexpr std::chrono::seconds wait_limit{5};
-    // Without pg_monitor no wait is visible. A full page is flushed even if no commit waits for it,
-    // at the latest after the background writer's next record (15 s) and wal_writer_delay (10 s).
+    // Without pg_monitor no wait event is visible, so a stall is also inferred from unflushed WAL.
+    // A full page is flushed even if no commit waits for it, at the latest after the background
+    // writer's next record (15 s) and wal_writer_delay (10 s).
     constexpr std::chrono::seconds page_limit{30};
     constexpr std::uint64_t page_bytes = 8192;
 

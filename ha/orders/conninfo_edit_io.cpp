@@ -8,11 +8,13 @@ namespace {
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-/// The suffix of a seal that must be removed with ALTER SYSTEM RESET.
+/// A seal is an invalid option in primary_conninfo that stops streaming. This suffix marks one that
+/// must be removed with ALTER SYSTEM RESET.
 constexpr std::string_view override_mark = "-override";
 constexpr clock::duration seal_timeout = 2s;
 
-/// Queries the configuration files, because they may not have been reloaded yet.
+/// Returns a query for primary_conninfo in the configuration files, which may not have been
+/// reloaded yet.
 std::string conninfo_in_files(std::string_view condition)
 {
     return fmt::format("SELECT setting FROM pg_file_settings WHERE lower(name) = "
@@ -34,7 +36,8 @@ awaitable<std::string> conninfo_edit::read_overridden()
     return standby_.ask(conninfo_in_files("sourcefile NOT LIKE '%/postgresql.auto.conf'"));
 }
 
-/// Takes the lock, and returns the setting including its seal.
+/// Takes the advisory lock on primary_conninfo, and returns its value including any seal (the
+/// invalid option that stops streaming).
 awaitable<std::string> conninfo_edit::lock()
 {
     co_await standby_.lock(guarded_setting::primary_conninfo);
@@ -77,16 +80,16 @@ awaitable<void> conninfo_edit::seal(std::string token)
         co_await write(prefix + std::string{without_seal(before)});
         applies += "^@ " + quote_literal(prefix);
     }
-    // The seal protects nothing until the server has reloaded it.
+    // The standby can keep streaming until it has reloaded the invalid primary_conninfo.
     if (!co_await standby_.wait_for(applies, seal_timeout))
         standby_.fail("it does not reload its configuration; its server log gives the cause");
     co_await stop_receiver();
     if (before.empty() && !standby_.has_failed()) had_no_effect_ = true;
 }
 
-/// The startup process ends the WAL receiver only when it has replayed all WAL, and
-/// pg_terminate_backend() does not apply to that process. pg_stat_wal_receiver omits a receiver
-/// that is still connecting.
+/// Kills the WAL receiver if necessary: the startup process ends it only after replaying all WAL,
+/// and pg_terminate_backend() does not apply to it. pg_stat_wal_receiver omits a receiver that is
+/// still connecting.
 awaitable<void> conninfo_edit::stop_receiver()
 {
     const std::string query = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walreceiver'";

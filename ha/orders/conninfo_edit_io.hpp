@@ -11,7 +11,7 @@ namespace pgtorii::ha {
 ///
 /// A *seal* is an invalid option in that setting, which stops the WAL receiver. It also serves as a
 /// fencing token: each change is made under a lock, and only if the seal is still the expected one.
-/// A late order therefore cannot undo the seal of a later failover.
+/// A delayed action therefore cannot undo the seal of a later failover.
 class conninfo_edit {
 public:
     /// Without `expected_seal`, any seal is replaced.
@@ -27,7 +27,8 @@ public:
     runtime::awaitable<std::string> read_overridden();
     /// Sets primary_conninfo, or resets it for nullopt, and reloads the configuration.
     runtime::awaitable<void> write(std::optional<std::string> conninfo);
-    /// Returns when the WAL receiver has stopped. An empty setting is left alone.
+    /// Makes primary_conninfo invalid, and returns when the WAL receiver has stopped. An empty
+    /// setting is left alone.
     runtime::awaitable<void> seal(std::string token);
     runtime::awaitable<void> unseal();
 

@@ -131,7 +131,8 @@ awaitable<order_result> demote_server(order_target target, std::string conninfo)
 
 awaitable<order_result> remove_standby_signal(order_target target)
 {
-    // A server does not enter recovery while a session lasts. Programs run in the data directory.
+    // The role cannot change between the check and the removal, because entering recovery ends all
+    // sessions. COPY runs the program in the data directory.
     sql_action server{target, target.node};
     const auto is_standby = co_await server.ask("SELECT pg_is_in_recovery()");
     if (is_standby != "f") server.fail("it is in recovery");

@@ -16,7 +16,7 @@ struct failover_order {
         command,     ///< Run `text` in a shell.
         check,       ///< Verify that the standbys of `node` may stream from `other`.
         leave,       ///< Wait at most `limit` until no transaction is open on `node`.
-        close,       ///< Wait until every session uses the stored record.
+        close,       ///< Wait until every session has seen that writes are stopped.
         fence,       ///< Make `node`, the primary of timeline `other`, read-only.
         unfence,     ///< Make a fenced `node` writable again.
         position,    ///< Flush the WAL of `node` and return its end.
@@ -52,8 +52,8 @@ struct failover_order {
     bool is_queued = false;     ///< Queued commands run one after the other.
     bool is_restart = false;    ///< The command is restart_command.
     bool is_exclusive = false;  ///< Two such commands never overlap.
-    /// The seal that `node` had at the last probe. If the seal differs now, a later decision has
-    /// superseded this order.
+    /// The seal (the marker in primary_conninfo that stops streaming) that `node` had at the last
+    /// probe. If it differs now, a later decision has superseded this action.
     std::string seal{};
     /// `follow`, `unseal`: a primary_conninfo that a script keeps in another file prevails.
     bool prefers_file = false;
@@ -65,7 +65,7 @@ struct failover_order {
     slot_request slots{};
     std::uint64_t id = 0;
 
-    /// Whether other orders for the node may run at the same time.
+    /// Whether other actions for the node may run at the same time.
     bool is_background() const
     {
         return what == kind::end_follow || what == kind::maintain_slots ||
@@ -74,16 +74,16 @@ struct failover_order {
 };
 
 struct order_result {
-    /// Whether the order has succeeded.
+    /// Whether the action has succeeded.
     bool is_done = false;
-    std::string cause{};  ///< The error, if the order failed.
+    std::string cause{};  ///< The error, if the action failed.
     /// The LSN from `position`; for `set_standby_names`, the end of all earlier commits.
     std::uint64_t lsn = 0;
-    /// The server is unchanged: `promote` has not begun; `seal` found no primary_conninfo; another
-    /// order found another seal.
+    /// The server is unchanged: `promote` has not begun, `seal` found no primary_conninfo, or
+    /// another action found that setting sealed or unsealed since the last probe.
     bool had_no_effect = false;
     std::string conninfo{};      ///< From `follow`: the previous primary_conninfo.
-    std::string created_slot{};  ///< A slot created on `other`, even if the order then failed.
+    std::string created_slot{};  ///< A slot created on `other`, even if the action then failed.
     bool is_slot_gone = false;   ///< The replication slot was dropped, or did not exist.
     /// From `check_slot` without a name: the standby's primary_slot_name.
     std::string slot_name{};

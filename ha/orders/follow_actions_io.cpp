@@ -9,7 +9,8 @@ namespace {
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-/// A standby retries every wal_retrieve_retry_interval, 5 s by default.
+/// The wait for a standby to stream. It reconnects every wal_retrieve_retry_interval, 5 s by
+/// default.
 constexpr clock::duration stream_timeout = 7s;
 
 /// An SQL condition: the standby streams from this server, on this timeline or a later one.
@@ -56,7 +57,7 @@ awaitable<bool> await_stream(sql_action& standby, std::string condition,
     co_return false;
 }
 
-/// Returns nullopt for a standby.
+/// Returns the server's current timeline, or nullopt if it is a standby.
 awaitable<std::optional<std::uint32_t>> timeline_of_primary(sql_action& server)
 {
     co_return timeline_from(co_await server.ask(
@@ -64,7 +65,7 @@ awaitable<std::optional<std::uint32_t>> timeline_of_primary(sql_action& server)
 }
 
 /// Returns the primary_conninfo that leads to `sender`, or nullopt if a script has repointed the
-/// standby in a file that the seal overrides.
+/// standby in a file that pgtorii's ALTER SYSTEM overrides.
 awaitable<std::optional<std::string>> conninfo_for(conninfo_edit& edit, std::string before,
                                                    const node_config& sender, bool prefers_file)
 {
@@ -100,7 +101,8 @@ awaitable<order_result> follow_server(const order_target& target, const failover
     const auto conninfo = co_await conninfo_for(edit, before, to, order.prefers_file);
     co_await edit.write(conninfo);
     if (order.sender >= 0 && !standby.has_failed()) {
-        // Until it has replayed all it has, a standby keeps its WAL receiver on the old sender.
+        // Terminate the old WAL sender: a standby stays connected to it until it has replayed all
+        // its WAL.
         sql_action old{target, target.sender};
         co_await old.run("SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE "
                          "lower(application_name) = " +
@@ -165,7 +167,8 @@ awaitable<order_result> unseal_server(const order_target& target, const failover
         if (co_await check_fork(server, edit, primary, *timeline, order))
             co_return order_result{.cause = server.result().cause, .is_diverged = true};
     } else if (order.prefers_file && !(co_await edit.read_overridden()).empty()) {
-        // Scripts copy the primary's postgresql.auto.conf to the standbys.
+        // Reset primary_conninfo on the primary, because scripts copy its postgresql.auto.conf to
+        // the standbys, where it would override their own file.
         co_await edit.write(std::nullopt);
         co_return edit.result();
     }

@@ -4,7 +4,7 @@
 
 namespace pgtorii::ha {
 
-// The orders that change where a standby gets its WAL from.
+// The actions that change where a standby gets its WAL from. "Sealing" stops it from streaming.
 
 runtime::awaitable<order_result> follow_server(const order_target& target,
                                                const failover_order& order);

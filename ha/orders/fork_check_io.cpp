@@ -38,8 +38,8 @@ awaitable<std::string> switch_point(sql_action& server, std::uint32_t timeline, 
         timeline, first, last));
 }
 
-/// WAL past the fork may be an incomplete record, which is never replayed. So only the replay LSN
-/// proves a divergence.
+/// Whether the standby has diverged. Received WAL past the fork may be an incomplete record, which
+/// is never replayed. So only the replay LSN proves a divergence.
 awaitable<bool> is_past_fork(sql_action& standby, std::string fork, const failover_order& order)
 {
     const auto has_passed = "pg_last_wal_replay_lsn() > " + quote_literal(fork);
@@ -62,7 +62,8 @@ awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action&
                            std::uint32_t timeline, const failover_order& order)
 {
     const auto own = co_await timeline_of_standby(standby);
-    // Two servers that are promoted independently choose the same timeline number.
+    // Compare where the timelines began, because two servers that are promoted independently choose
+    // the same timeline number.
     const auto own_start = co_await switch_point(standby, own, 1, own - 1);
     const auto shared_start = co_await switch_point(primary, timeline, 1, own - 1);
     const auto fork = co_await switch_point(primary, timeline, own, own);
@@ -80,8 +81,8 @@ awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action&
     if (standby.has_failed()) co_return false;
     has_diverged = has_diverged || fork.empty();
     if (!has_diverged && co_await is_past_fork(standby, fork, order)) {
-        // The standby may have reached a later timeline before it was sealed, or through the
-        // archive.
+        // The standby may have reached a later timeline before its streaming was stopped, or
+        // through the archive.
         if (co_await timeline_of_standby(standby) > own)
             co_return co_await check_fork(standby, edit, primary, timeline, order);
         has_diverged = !standby.has_failed();
@@ -92,7 +93,8 @@ awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action&
     co_return has_diverged;
 }
 
-// pg_blocking_pids() does not know the startup process.
+// Finds the blocker in pg_locks and by wait event, because pg_blocking_pids() does not know the
+// startup process.
 awaitable<void> end_recovery_conflict(sql_action& standby, int node)
 {
     const auto pid = co_await standby.ask(

@@ -6,7 +6,8 @@ namespace pgtorii::ha {
 
 /// Fails `standby` unless its WAL is part of the history of `primary`, which is on `timeline`. A
 /// standby past the fork cannot stream, but its LSN would count as the confirmation of commits. A
-/// standby on another timeline is sealed first, so that its LSN cannot advance.
+/// standby on another timeline is first stopped from streaming ("sealed"), so that its LSN cannot
+/// advance.
 ///
 /// Returns true if the standby is known to have diverged.
 runtime::awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action& primary,

@@ -24,7 +24,7 @@ awaitable<order_result> promote_server(const order_target& target)
     sql_action standby{target, target.node};
     const auto is_standby = co_await standby.ask("SELECT pg_is_in_recovery()");
     const bool is_sent = is_standby == "t";
-    // pg_promote(true) would poll only every 100 ms.
+    // Poll here instead of using pg_promote(true), which checks only every 100 ms.
     if (is_sent) co_await standby.run("SELECT pg_promote(false)");
     const bool had_no_effect = standby.has_failed() && (!is_sent || !standby.is_broken());
     static_cast<void>(co_await standby.wait_for("NOT pg_is_in_recovery()", pg_promote_timeout));
@@ -79,7 +79,7 @@ awaitable<order_result> fence_server(const order_target& target, int timeline)
         static_cast<void>(co_await primary.wait_for(
             "pg_conf_load_time() <> " + quote_literal(loaded), open_transaction_timeout));
     }
-    // A transaction that began before the reload could still commit.
+    // End the transactions that began before the reload, because they could still commit.
     const std::string older = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND"
                               " pid <> pg_backend_pid() AND (backend_xid IS NOT NULL OR xact_start "
                               "< pg_conf_load_time())";

@@ -15,21 +15,22 @@ struct idle_connection {
     std::unique_ptr<sql_connection> server;
     clock::time_point since;
 };
-/// Idle connections by host and port. The orders of one switchover share them, so that clients wait
-/// for fewer logins.
+/// Idle connections by host and port. The actions of one switchover share them, so that clients
+/// wait for fewer logins.
 using idle_connections = std::map<std::pair<std::string, int>, idle_connection>;
 
-/// The servers of an order, as failover_order names them.
+/// The connection settings of the servers that a failover_order names by ID.
 struct order_target {
     runtime::executor home;
     runtime::tls_context_ptr tls;
     node_config node;
     node_config other;
     node_config sender;
-    std::shared_ptr<idle_connections> idle;  ///< Null: each order has its own connections.
+    std::shared_ptr<idle_connections> idle;  ///< Null: each action has its own connections.
 };
 
-/// Carries out an order that consists of SQL. Each one is bounded in time and can be repeated.
+/// Runs an action on a server that consists of SQL. Each one is bounded in time and can be
+/// repeated.
 runtime::awaitable<order_result> run_sql_order(order_target target, failover_order order);
 
 }  // namespace pgtorii::ha

@@ -35,7 +35,7 @@ std::string slot_creation_query(const std::string& name, bool reserves_wal)
                        quote_literal(name), reserves_wal);
 }
 
-/// Returns false if the change no longer applies.
+/// Applies one change to a replication slot. Returns false if the change no longer applies.
 awaitable<bool> change_slot(sql_action& server, const slot_change& change, bool in_recovery)
 {
     using enum slot_change::kind;
@@ -51,7 +51,8 @@ awaitable<bool> change_slot(sql_action& server, const slot_change& change, bool 
         // Drop and create in one query, so that a lost connection leaves no standby without its
         // slot.
         auto sql = "SELECT slot_name, pg_drop_replication_slot(slot_name)" + row;
-        // Another order may have replaced the primary's invalid slot since the survey.
+        // Recheck that the primary's slot is invalid: another action may have replaced it since it
+        // was read.
         if (!in_recovery && change.lsn == 0) sql += fmt::format(" AND {}", invalid_slot_condition);
         if (change.what == replace) sql += ";" + slot_creation_query(change.name, change.lsn != 0);
         done = co_await server.ask(std::move(sql));
@@ -64,7 +65,8 @@ awaitable<bool> change_slot(sql_action& server, const slot_change& change, bool 
     co_return !done.empty();
 }
 
-/// pgtorii.standby_slots is set first and reset last, so the administrator's value is never lost.
+/// Changes synchronized_standby_slots. pgtorii.standby_slots saves the administrator's value, and
+/// is set first and reset last so that this value is never lost.
 awaitable<void> set_standby_slots(sql_action& server, const standby_slots_change& change)
 {
     co_await server.run("SET pgtorii.standby_slots = ''");  // ALTER SYSTEM wants a known name

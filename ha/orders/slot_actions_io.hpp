@@ -11,7 +11,7 @@ runtime::awaitable<std::string> create_slot(sql_action& server, std::string name
 /// Fails if the primary `target.node` has a logical failover slot that `target.other` lacks.
 runtime::awaitable<order_result> check_failover_slots(const order_target& target);
 
-/// Executes an order that checks, drops or maintains replication slots.
+/// Executes an action that checks, drops or maintains replication slots.
 runtime::awaitable<order_result> run_slot_order(const order_target& target,
                                                 const failover_order& order);
 

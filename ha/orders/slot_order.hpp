@@ -50,7 +50,7 @@ struct slot_request {
 
 struct slot_report {
     std::optional<slot_survey> survey{};
-    std::vector<slot_change> changes{};  ///< The changes made, even if the order then failed.
+    std::vector<slot_change> changes{};  ///< The changes made, even if the action then failed.
     bool has_set_standby_slots = false;
 };
 

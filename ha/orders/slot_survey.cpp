@@ -12,7 +12,7 @@
 namespace pgtorii::ha {
 namespace {
 
-/// Fields that are missing at the end are empty.
+/// Splits a line into `Count` fields. Those that are missing at the end are empty.
 template <std::size_t Count>
 std::array<std::string, Count> survey_fields(std::string_view line, char separator = '|')
 {
@@ -60,7 +60,8 @@ std::vector<slot_row> slot_rows_from(std::string_view text)
     return rows;
 }
 
-// pg_settings and pg_file_settings are costly, and read only where the setting is in use.
+// pg_settings and pg_file_settings are costly, and read only where synchronized_standby_slots is in
+// use.
 std::string slot_survey_query()
 {
     return fmt::format(

@@ -23,6 +23,7 @@ inline constexpr const char* reload_error_query =
     "OPERATOR(pg_catalog.~) '^unrecognized') AND error "
     "OPERATOR(pg_catalog.!~) 'cannot be changed without restarting the server$' LIMIT 1";
 
+/// The settings that pgtorii changes only under an advisory lock.
 enum class guarded_setting : std::uint8_t { primary_conninfo, synchronous_standby_names };
 
 /// A sequence of statements on one server, which stops at the first failure.
@@ -95,7 +96,7 @@ public:
         if (!error.empty()) fail("it cannot reload its configuration: " + error);
     }
     /// Takes the advisory lock that guards a setting. Its holder is terminated, so that a late
-    /// statement of an earlier order or watchdog leader fails.
+    /// statement of an earlier action or watchdog leader fails.
     runtime::awaitable<void> lock(guarded_setting setting)
     {
         co_await require_valid_files();

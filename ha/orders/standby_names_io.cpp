@@ -14,8 +14,8 @@ constexpr std::chrono::seconds checkpoint_timeout = 300s;
 /// This is short because clients are waiting for the promotion.
 constexpr std::chrono::seconds restartpoint_timeout = 1s;
 
-/// Each WAL sender releases waiting commits according to its own copy of the setting, so those with
-/// a stale copy are terminated.
+/// Each WAL sender releases waiting commits according to its own copy of synchronous_standby_names,
+/// so those with a stale copy are terminated.
 awaitable<void> verify_senders(sql_action& server, standby_names listed, int recorded_count)
 {
     std::string names = "''";
@@ -23,7 +23,8 @@ awaitable<void> verify_senders(sql_action& server, standby_names listed, int rec
     auto stale = "FROM pg_stat_replication WHERE sync_priority > 0 AND (application_name = '' OR "
                  "lower(application_name COLLATE \"C\") NOT IN (" +
                  names + "))";
-    // No view shows how many confirmations a WAL sender waits for.
+    // If the number of confirmations grows, restart all synchronous WAL senders: no view shows
+    // which number each one uses.
     const bool needs_more = listed.count > std::max(recorded_count, 1);
     if (needs_more) {
         const auto pids = co_await server.ask(
@@ -37,8 +38,8 @@ awaitable<void> verify_senders(sql_action& server, standby_names listed, int rec
         server.fail("a WAL sender keeps the previous setting");
 }
 
-/// After an empty setting, commits do not wait until the checkpointer has reloaded the new one. It
-/// may serve one checkpoint request before it handles SIGHUP, but not two.
+/// After an empty synchronous_standby_names, commits do not wait until the checkpointer has
+/// reloaded the new one. It may serve one checkpoint request before it handles SIGHUP, but not two.
 awaitable<void> await_checkpointer_reload(sql_action& server, std::chrono::seconds limit)
 {
     server.renew(limit);
@@ -48,7 +49,7 @@ awaitable<void> await_checkpointer_reload(sql_action& server, std::chrono::secon
 }
 
 /// After a standby has reconnected, its old WAL sender may stay until wal_sender_timeout. That
-/// looks like a second standby of the same name.
+/// looks like a second standby of the same name, so terminate it.
 awaitable<void> end_abandoned_senders(sql_action& server, std::uint64_t barrier)
 {
     const auto rows =
@@ -70,7 +71,8 @@ awaitable<order_result> take_standby_names_lock(order_target target)
     target.idle.reset();
     const auto session = std::make_shared<sql_action>(target, target.node);
     co_await session->lock(guarded_setting::synchronous_standby_names);
-    // A primary that cannot write makes its standbys look stalled. They must stay candidates.
+    // Test that the primary can write. If it cannot, its standbys only look stalled, and must not
+    // be removed from synchronous_standby_names.
     if (co_await session->ask("SELECT pg_is_in_recovery()") == "f")
         static_cast<void>(co_await session->flush_wal("synchronous_mode"));
     auto result = session->result();
@@ -91,7 +93,8 @@ awaitable<order_result> change_standby_names(order_target target, const failover
     static_cast<void>(co_await session.wait_for(applies, reload_timeout));
     if (session.has_failed()) co_return session.result();
     {
-        // The postmaster accepts a connection only after it has signaled all processes.
+        // Verify on a new connection: the postmaster accepts one only after it has passed the
+        // reload on to all processes.
         sql_action new_session{target, target.node};
         if (co_await new_session.ask("SELECT " + applies) != "t")
             new_session.fail("the new value does not take effect; check pg_file_settings and the "
@@ -100,7 +103,7 @@ awaitable<order_result> change_standby_names(order_target target, const failover
     }
     if (listed.count == 0) co_return order_result{.is_done = true, .is_verified = true};
 
-    if (order.node != order.other) {  // a candidate
+    if (order.node != order.other) {  // a standby that is about to be promoted
         co_await await_checkpointer_reload(session, order.is_strict ? checkpoint_timeout
                                                                     : restartpoint_timeout);
         const bool is_in_time = co_await session.ask("SELECT pg_is_in_recovery()") == "t";

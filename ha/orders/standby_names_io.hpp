@@ -4,7 +4,7 @@
 
 namespace pgtorii::ha {
 
-// The two orders by which synchronous_upkeep changes synchronous_standby_names.
+// The two actions by which synchronous_upkeep changes synchronous_standby_names.
 
 runtime::awaitable<order_result> take_standby_names_lock(order_target target);
 runtime::awaitable<order_result> change_standby_names(order_target target,

@@ -146,7 +146,8 @@ manager_report match_members(std::vector<patroni_member>& members,
                    (lower_case(node.hostname) == lower_case(member.host) ||
                     has_address(node.id, member));
         });
-        // A discovered node with this name has the member's previous address.
+        // Fall back to matching by name, but not for discovered nodes: such a node would be the
+        // member's previous address.
         if (found == nodes.end() && !member.name.empty())
             found = std::ranges::find_if(nodes, [&](const node_config& node) {
                 return !node.is_discovered && node.application_name == member.name;

@@ -112,7 +112,8 @@ awaitable<patroni_answer> identify(runtime::executor home, patroni_answer answer
     co_return patroni_answer{.failure = answer.url + ": the response has no system identifier"};
 }
 
-/// At the start, a member cannot yet be matched to a backend by its address.
+/// Returns true at startup while backends' host names may be unresolved, so that Patroni's members
+/// cannot be matched to them by address.
 bool is_resolving_backends(const cluster_evidence& observed)
 {
     return clock::now() < observed.started + patroni_request_timeout &&
@@ -197,11 +198,12 @@ bool patroni::may_be_other_cluster(const patroni_answer& answer) const
            (leader && leader->answers && leader->facts.system_identifier != system_identifier_);
 }
 
-/// With discovery there is no list of backends to exclude another cluster, so the system identifier
-/// is checked.
+/// Fetches Patroni's members. With discovery there is no list of backends to exclude another
+/// cluster, so the system identifier is checked.
 awaitable<patroni_answer> patroni::ask_own_cluster()
 {
-    // Before the first primary, no recorded timeline exposes a stale answer, so all are compared.
+    // One URL is enough once a primary is known. Before that, no recorded timeline exposes a stale
+    // answer, so all URLs are compared.
     if (system_identifier_ != 0 && servers_.state().evidence().had_primary) {
         auto answer = co_await ask_any();
         if (answer.members.empty() || !may_be_other_cluster(answer)) co_return answer;
@@ -225,7 +227,7 @@ awaitable<patroni_answer> patroni::ask_own_cluster()
 
 awaitable<void> patroni::refresh()
 {
-    // One member's stale answer must not keep the cluster without a primary.
+    // Without a primary, ask another Patroni member each time, in case one has stale data.
     if (servers_.view()->primary < 0 && !urls_.empty())
         std::ranges::rotate(urls_, urls_.begin() + 1);
     auto request = servers_.state().config().discovers() ? ask_own_cluster() : ask_any();

@@ -36,7 +36,7 @@ public:
     /// The listener gets each answer before the monitor does, and may add the members as nodes.
     void set_member_listener(listener callback) { listener_ = std::move(callback); }
 
-    /// Runs until it is cancelled.
+    /// Polls Patroni until the task is canceled.
     runtime::awaitable<void> watch();
     /// Returns why Patroni has not made the node its leader; empty if it has.
     runtime::awaitable<std::string> switch_over(int node);
@@ -56,7 +56,7 @@ private:
     std::string answering_url_;
     std::string authorization_;
     std::vector<patroni_member> members_;
-    std::vector<int> no_load_balance_;  // the tagged nodes of the last report
+    std::vector<int> no_load_balance_;  // nodes last reported with the tag noloadbalance
     std::string warning_;               // the last warning that was logged
     std::uint64_t system_identifier_ = 0;
     listener listener_ = [](const patroni_answer&) {};

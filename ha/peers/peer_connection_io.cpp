@@ -242,7 +242,8 @@ void peer_connection::end(std::string cause)
     cause_ = std::move(cause);
     timer_.cancel();
     if (tls_) tls_->shut_down();
-    // Closing with unread input would make the kernel discard the pending output.
+    // Drain the socket first: closing with unread input would make the kernel discard pending
+    // output.
     std::array<std::byte, 1024> unread;
     for (int count = 0; count < 100; ++count) {
         const auto got = runtime::receive_some(stream_.native_handle(), unread);

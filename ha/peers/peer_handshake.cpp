@@ -51,7 +51,8 @@ constexpr std::string_view handshake_mark = "pgtM";
 constexpr std::size_t handshake_head_bytes = 6;
 constexpr std::size_t handshake_ids_bytes = 2;
 
-// These errors occur on the connections in both directions. Identical texts are logged once.
+// A mismatch fails both the incoming and the outgoing connection. They share these texts, so that
+// it is logged once.
 constexpr auto other_key_text = "wd_authkey does not match";
 constexpr auto other_tls_text = "wd_ssl differs: remote node has {}, this node has {}";
 
@@ -182,7 +183,7 @@ void peer_handshake::take(std::string& input)
     }
 }
 
-/// Returns false if the message is incomplete or unexpected.
+/// Consumes one handshake message. Returns false if it is incomplete or unexpected.
 bool peer_handshake::take_message(std::string& input)
 {
     const auto marked = std::min(input.size(), handshake_mark.size());

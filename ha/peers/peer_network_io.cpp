@@ -89,7 +89,7 @@ struct peer_network::peer {
     connection_ptr outgoing;  // opened by this node; null until authenticated
     connection_ptr incoming;  // opened by the peer; null until authenticated
     std::string incoming_address;
-    bool reads_extensions = false;  // as announced on its newest connection
+    bool reads_extensions = false;  // it understands `status` and `succession` messages
     bool reads_availability = false;
     std::string last_error = "not connected yet";
 };

@@ -17,7 +17,8 @@ namespace {
 /// Prefixes a setting that must be equal on all nodes, because a difference risks a split brain.
 constexpr char must_match_mark = '!';
 constexpr std::string_view node_name = "node ";
-/// A capability, not a setting: a node that doesn't know the name ignores it.
+/// These announce which messages a node understands. They are sent among the settings, where older
+/// nodes ignore unknown names.
 constexpr std::string_view extensions_name = "reads status and succession";
 constexpr std::string_view availability_name = "reads availability";
 

@@ -16,12 +16,13 @@ node_state state_by_status(node_state recorded, remembered_status status, bool h
     if (status == remembered_status::usable)
         return recorded == down || recorded == detached ? rejoining : recorded;
     if (recorded != serving && recorded != detached) return recorded;
-    // Without a history, a server that is down for an unknown reason may have been replaced.
+    // Without a recorded timeline, a server that is down for an unknown reason may be a former
+    // primary.
     return status != remembered_status::unreachable && !has_history ? former_primary : rejoining;
 }
 
-/// Whether a "down" without a reason is Pgpool-II's or an administrator's. pgtorii's own has its
-/// reason in the record, except in the state files that name only the primary.
+/// Whether a plain "down" in pgpool_status was written by Pgpool-II or an administrator. If pgtorii
+/// wrote it, the record has the reason, except in old state files that name only the primary.
 bool is_marked_down_externally(const cluster_record& record, int id)
 {
     const auto state = record.node(id).state;
@@ -48,7 +49,8 @@ node_record& cluster_record::edit(int id)
 void apply_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
                     const cluster_config& config)
 {
-    // These modes rely on the status file alone, unless a script has replaced ALWAYS_PRIMARY.
+    // Modes that compare no timelines rely on pgpool_status alone, unless a script has replaced
+    // ALWAYS_PRIMARY.
     const bool is_replaced = !record.has_history && record.primary >= 0 &&
                              config.flagged_primary() >= 0 &&
                              record.previous_primary == config.flagged_primary();
@@ -59,9 +61,11 @@ void apply_statuses(cluster_record& record, const std::vector<remembered_status>
                   .events = std::move(record.events),
                   .event_count = record.event_count};
     }
-    // A backend that was removed may still hold the only copy of a synchronous commit.
+    // Never shrink the list: a removed backend may still hold the only copy of a synchronous
+    // commit.
     if (record.nodes.size() < config.nodes.size()) record.nodes.resize(config.nodes.size());
-    // A removed backend may also be configured under another ID: see renumber_nodes().
+    // Discard the statuses of entries past the last backend too, because their servers may now be
+    // configured under other IDs: see renumber_nodes().
     for (auto id = config.nodes.size(); statuses.empty() && id < record.nodes.size(); ++id) {
         auto& state = record.nodes[id].state;
         const bool is_primary = record.has_history && std::cmp_equal(id, record.primary);

@@ -11,7 +11,7 @@
 
 namespace pgtorii::ha {
 
-// Enumerators are stored by number: add new ones at the end.
+// Whether a server is in service. The values are stored by number: add new ones at the end.
 
 enum class node_state : std::uint8_t {
     serving,
@@ -43,7 +43,7 @@ struct node_record {
     std::string name{};  ///< Its name as a standby, if that is not backend_application_name.
     bool needs_follow_command = false;  ///< follow_primary_command has yet to finish for it.
     bool needs_repointing = false;      ///< auto_promote has yet to point it at the primary.
-    /// Its promotion was ordered, but no plan waits for the outcome any more.
+    /// Its promotion was ordered, but no failover waits for the outcome any more.
     bool was_abandoned = false;
     /// Identifies the server even if its node ID changes.
     std::string identity{};
@@ -78,6 +78,7 @@ struct synchronous_set {
     friend bool operator==(const synchronous_set&, const synchronous_set&) = default;
 };
 
+/// The steps of a failover or switchover.
 enum class plan_step : std::uint8_t {
     none,
     checking,     ///< Switchover: nothing is changed yet.
@@ -156,7 +157,7 @@ struct cluster_record {
     synchronous_set sync{};
     std::vector<node_record> nodes{};  ///< Index is the node id.
     change_plan plan{};
-    bool is_fenced = false;  ///< A plan may have made `primary` read-only.
+    bool is_fenced = false;  ///< A failover or switchover may have made `primary` read-only.
     std::vector<moved_standby> moved{};
     std::vector<failover_record> events{};  ///< The oldest first.
     std::uint64_t event_count = 0;

@@ -73,7 +73,8 @@ commit_proof prove_commits(const cluster_record& record, const cluster_evidence&
     std::vector<std::string> missing;
     std::vector<std::string> receiving;
     bool is_any_replaying = false;
-    // An administrator may have set the failed primary's backend_application_name only afterwards.
+    // Skip a non-backend standby name that turns out to be the failed primary's own: its
+    // backend_application_name may have been set only after the failure.
     const auto* const old = observed.find(record.primary);
     const auto own_name = old ? normalized_name(old->config.application_name) : "";
     const bool is_used_twice =

@@ -55,7 +55,8 @@ void extend_sync_record(cluster_record& record, const cluster_evidence& observed
         const auto connection_count = std::ranges::count_if(receivers, [&](const auto& row) {
             return normalized_name(row.application_name) == name && row.state != "backup";
         });
-        // Nothing is known about commits that an unknown standby has confirmed.
+        // An unknown standby may confirm commits under this name, so assume no synchronous
+        // guarantee.
         if (connection_count > owner_count || (owner_count == 0 && name != no_standby_name))
             sync.count = 0;
     }

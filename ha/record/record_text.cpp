@@ -20,7 +20,7 @@ constexpr std::size_t list_length_max = config::backend_index_max + 2;
 /// the standby may have returned unnoticed.
 constexpr sync_role legacy_left_role{2};
 
-// The stored format: the names must not change.
+// The JSON keys of each struct. They are stored in the state file, so they must not change.
 
 auto fields_of(const node_record&)
 {
@@ -205,7 +205,8 @@ bool is_in_range(const cluster_record& record)
            record.plan.step <= plan_step::promoting && std::ranges::all_of(record.nodes, is_node);
 }
 
-/// Drops some data that no guarantee depends on. The essential data of 128 nodes always fits.
+/// Shrinks an oversized record by dropping some data that no guarantee depends on. The essential
+/// data of 128 nodes always fits.
 void shorten(cluster_record& record)
 {
     auto& events = record.events;

@@ -23,7 +23,8 @@ bool is_legal_transition(const cluster_record& before, const cluster_record& aft
     if (after.epoch < before.epoch || after.event_count < before.event_count) return false;
     if (after.epoch > before.epoch) return true;
 
-    // An epoch names one server, as the candidate and then as the primary.
+    // Each promotion needs a new epoch: an epoch names one server, as the candidate and then as the
+    // primary.
     if (promoted_node(after) >= 0 && promoted_node(after) != promoted_node(before)) return false;
     if (!before.has_history || !after.has_history || after.primary == promoted_node(before))
         return true;

@@ -84,7 +84,8 @@ const server_evidence* sender_of(const cluster_record& record, const cluster_evi
         if (is_sender_address(each, standby.facts))
             return is_primary_alias(record, observed, each) ? observed.find(record.primary) : &each;
     }
-    // Replication may use other addresses than pgtorii does.
+    // Replication may use other addresses than pgtorii does, so look for the standby's name in each
+    // server's pg_stat_replication.
     const auto name = standby_name_of(record, standby);
     const server_evidence* found = nullptr;
     for (const auto& each : observed.servers) {
@@ -114,7 +115,8 @@ bool streams_from(const cluster_record& record, const cluster_evidence& observed
     if (!facts.is_timeline_minimum) return facts.timeline == origin.facts.timeline;
     if (origin.facts.receivers.empty() || facts.timeline > origin.facts.timeline) return false;
     if (facts.timeline == origin.facts.timeline) return true;
-    // A standby that is past the fork on an older timeline stays connected, and receives nothing.
+    // Require progress: a standby that is past the fork on an older timeline stays connected, but
+    // receives nothing.
     const auto fork = origin.id() == record.primary ? record.fork_lsn : origin.facts.fork_lsn;
     const bool advances = standby.progress.has_same_receiver && standby.progress.has_received;
     return facts.received_lsn > fork && (is_caught_up || advances);
@@ -212,8 +214,8 @@ std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evide
 bool is_position_known(const server_evidence& standby)
 {
     if (standby.facts.received_lsn == 0) return false;
-    // A constant LSN proves nothing: a query, restore_command or a slow disk may be delaying
-    // replay.
+    // Replay must have reported that it ran out of WAL. An unchanged LSN proves nothing: a query,
+    // restore_command or a slow disk may be delaying replay.
     return !standby.facts.may_have_more_wal || standby.progress.is_out_of_wal;
 }
 

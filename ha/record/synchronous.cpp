@@ -85,7 +85,8 @@ name_list external_names(const cluster_record& record, const cluster_evidence& o
     std::erase_if(names, [&](const auto& name) { return !listed.matches(name); });
     names.resize(std::min(names.size(), static_cast<std::size_t>(surplus)));
 
-    // A listed standby may connect and confirm a commit between two probes.
+    // Count listed standbys even if they are not connected: one may connect and confirm a commit
+    // between two probes.
     const auto unowned = unowned_names(record, observed, listed);
     std::size_t unknown_count = 0;
     for (const auto& each : observed.servers) {
@@ -158,7 +159,8 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& obser
     const auto setting = primary.facts.synchronous_names.value_or(sync.setting);
     const auto listed = parse_standby_names(setting);
     if (setting != sync.setting || listed.count != sync.count) {
-        // Earlier commits may be only on standbys that the new value does not list.
+        // Earlier commits may be only on standbys that the new synchronous_standby_names does not
+        // list, so a failover candidate must have reached the current LSN.
         if (sync.count > 0) raise_minimum_lsn(record, primary.facts.lsn);
         sync = {.setting = setting,
                 .count = listed.count,

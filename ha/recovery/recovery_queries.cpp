@@ -7,7 +7,7 @@ namespace pgtorii::ha {
 
 void recovery_queries::disable_timeouts()
 {
-    // transaction_timeout exists only in PostgreSQL 17 and later.
+    // Go through pg_settings, because transaction_timeout exists only in PostgreSQL 17 and later.
     begin_question().query(
         "SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings"
         " WHERE name IN ('statement_timeout', 'transaction_timeout')");

@@ -53,7 +53,7 @@ struct server_evidence {
     /// It has been starting up or shutting down for longer than a restart or the health check's
     /// retries take.
     bool is_restart_overdue = false;
-    /// Its health check has failed, retries included; also with DISALLOW_TO_FAILOVER.
+    /// Its health check has failed, retries included; set even with DISALLOW_TO_FAILOVER.
     bool has_failed = false;
     bool is_lost = false;  ///< It is down or detached.
     bool is_detached = false;
@@ -77,6 +77,7 @@ struct manager_report {
     friend bool operator==(const manager_report&, const manager_report&) = default;
 };
 
+/// The probe results of all servers.
 struct cluster_evidence {
     std::vector<server_evidence> servers;  ///< Index is the node id.
     int primary = -1;                      ///< The server that this process sends writes to.
@@ -93,6 +94,7 @@ struct cluster_evidence {
         const auto id = static_cast<std::size_t>(node);
         return id < servers.size() && servers[id].config.is_configured ? &servers[id] : nullptr;
     }
+    /// Returns the backend that Patroni reports as its leader, or null.
     const server_evidence* managers_leader() const
     {
         return manager ? find(manager->leader) : nullptr;

@@ -74,7 +74,7 @@ class shared_failover_history {
 public:
     static constexpr std::size_t count_max = 100;
 
-    /// Takes the events of the cluster record, which keeps fewer than this board. Events that had
+    /// Takes the events of the cluster record, which keeps fewer than this history. Events that had
     /// ended at the first call do not count for totals().
     void update(const std::vector<failover_record>& events)
     {

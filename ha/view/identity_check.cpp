@@ -11,7 +11,8 @@ identity_check::identity_check(const node_view& node)
     if (node.system_identifier != 0)
         clauses_.push_back(fmt::format("FROM pg_control_system() WHERE system_identifier = {}",
                                        static_cast<std::int64_t>(node.system_identifier)));
-    // Before version 12, PostgreSQL prints only five decimals of the start time.
+    // Compare with a tolerance: before version 12, PostgreSQL prints only five decimals of the
+    // start time.
     if (node.start_time > 0)
         clauses_.push_back(fmt::format(
             "WHERE abs(date_part('epoch', pg_postmaster_start_time()) - {:.6f}) < 0.00001",
@@ -24,7 +25,7 @@ std::optional<std::string> identity_check::next_query()
     is_running_ = !clauses_.empty() && failure_ == errc::identity_unknown;
     if (!is_running_) return std::nullopt;
     failure_ = errc::other_server;  // unless a row or an error comes
-    // A standby would refuse a serializable transaction.
+    // Force READ COMMITTED, because a standby would refuse a default of SERIALIZABLE.
     auto sql = "SET LOCAL statement_timeout = 0; SET LOCAL TRANSACTION ISOLATION LEVEL READ "
                "COMMITTED; SET LOCAL search_path = pg_catalog, pg_temp; SELECT " +
                clauses_.back();

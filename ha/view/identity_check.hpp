@@ -27,7 +27,7 @@ public:
     error_code failure() const { return failure_; }
 
 private:
-    std::vector<std::string> clauses_;  // the last one is tried first
+    std::vector<std::string> clauses_;  // FROM or WHERE clauses to try, the last one first
     bool is_running_ = false;
     error_code failure_;
 };

@@ -5,7 +5,7 @@
 
 namespace pgtorii::ha {
 
-/// Holds the latest value that a driver has published, for SHOW. Thread-safe.
+/// Holds the latest value that a background task has published, for SHOW. Thread-safe.
 template <class Value>
 class synchronized_value {
 public:

@@ -74,7 +74,7 @@ address_report virtual_address::report() const
             .has_failed_to_set = plan_.has_failed_to_set()};
 }
 
-/// Runs the timers of the plan.
+/// Runs the timers of the virtual IP's state machine.
 awaitable<void> virtual_address::work()
 {
     for (;;) {
@@ -86,7 +86,8 @@ awaitable<void> virtual_address::work()
     }
 }
 
-/// Executes pending orders. Kernel requests complete synchronously, and may produce further orders.
+/// Runs the actions that the state machine has requested. Kernel requests complete synchronously,
+/// and may lead to further actions.
 void virtual_address::execute_orders()
 {
     for (auto orders = plan_.take_orders(); !orders.empty(); orders = plan_.take_orders())

@@ -20,8 +20,8 @@ struct address_report {
     bool has_failed_to_set = false;  ///< The last attempt to add or renew it has failed.
 };
 
-/// Executes the orders of address_plan, which ties the virtual IP (delegate_ip) and its commands to
-/// the leader lease. Control thread only.
+/// Executes the actions of address_plan, which ties the virtual IP (delegate_ip) and its commands
+/// to the leader lease. Control thread only.
 class virtual_address {
 public:
     /// Invalidates the whole query cache.
@@ -41,7 +41,8 @@ public:
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
 
-    /// Reports the new end of the lease. This is cheap, so call it at each renewal.
+    /// Reports the new end of the watchdog leader's lease. This is cheap, so call it at each
+    /// renewal.
     void on_lease(clock::time_point until);
     /// Ends the lease now. The address is removed synchronously, unless if_down_cmd has to do that.
     void give_up();

@@ -11,7 +11,8 @@ using namespace std::chrono_literals;
 using config::message_level;
 using std::chrono::seconds;
 
-/// The address is released at least this long before the lease ends, to leave time for the removal.
+/// The virtual IP is released at least this long before the leader lease ends, to leave time for
+/// the removal.
 constexpr clock::duration release_margin_min = 600ms;
 /// The time allowed for sudo, a shell and the command, which are slower than a netlink request.
 constexpr clock::duration command_time = 1s;
@@ -90,7 +91,8 @@ seconds address_plan::lifetime_of(clock::duration lease) const
     return std::max(std::chrono::floor<seconds>(left), 0s);
 }
 
-/// Returns whether another step has begun.
+/// Runs the current stage of acquiring or releasing the virtual IP. Returns whether another stage
+/// has begun.
 bool address_plan::advance()
 {
     switch (step_) {
@@ -166,8 +168,8 @@ void address_plan::renew()
     if (is_running(job::raise) || is_early(add_at_)) return;
     const clock::duration usual_gain = uses_commands_ ? 2s : 1s;
     const clock::duration full_lifetime = lifetime_of(lease_length_);
-    // A short lifetime is renewed with the lease, or it would expire before a renewal gains a
-    // second.
+    // Renew only if that extends the address's lifetime by `gain`. A short lifetime needs a small
+    // gain, or it would expire first.
     const auto gain = full_lifetime > 1s ? std::min(usual_gain, full_lifetime - 1s) : 250ms;
     if (now_ + lifetime_left() >= up_until_ + gain) request_address();
 }
@@ -183,7 +185,8 @@ void address_plan::announce()
         order(job::announce, {.what = address_order::kind::announce});
 }
 
-/// The kernel answers pings to its own addresses, so listing them is as good as a ping.
+/// Verifies that the virtual IP responds. The kernel answers pings to its own addresses, so listing
+/// them is as good as a ping.
 void address_plan::test()
 {
     if (test_left_ == 0 || is_running(job::test) || is_running(job::ping)) return;
@@ -214,7 +217,7 @@ void address_plan::begin_release()
                 uses_commands_ ? "Another host may have had the virtual IP at the same time."
                                : "The kernel removed the virtual IP in time.");
     }
-    // Only a new on_lease() may start another escalation.
+    // Forget the lease, so that only a new on_lease() can acquire the virtual IP again.
     has_lease_ = false;
     remove_at_ = now_;
     removal_failure_count_ = 0;
@@ -234,7 +237,7 @@ void address_plan::request_removal()
 {
     if (!may_be_up_ || is_running(job::lower) || is_early(remove_at_)) return;
     if (uses_commands_ && config_.down_command.empty())
-        may_be_up_ = false;  // some clouds move it when another host claims it
+        may_be_up_ = false;  // nothing to run: some clouds move the address when it is claimed
     else if (uses_commands_)
         run(job::lower, config_.down_command);
     else
@@ -290,8 +293,8 @@ void address_plan::on_result(std::uint64_t id, const address_result& reply, cloc
     step(now);
 }
 
-/// An address without a lifetime outlives the process that added it. Only the label distinguishes
-/// it from the host's own addresses.
+/// Handles a virtual IP that is already present at startup. An address without a lifetime outlives
+/// the process that added it. Only the label distinguishes it from the host's own addresses.
 void address_plan::on_initial_check(const address_result& reply)
 {
     if (!reply.is_present || !reply.is_permanent || step_ != address_step::resting) return;
@@ -351,7 +354,7 @@ void address_plan::on_added(const address_result& reply)
         up_until_ = clock::time_point::min();
         add_at_ = now_ + address_retry_delay;
         warn_once("watchdog escalation failed to acquire delegate IP", reply.cause);
-        // `ip addr add` also fails if the address is already present.
+        // Check the interfaces, because `ip addr add` also fails if the address is already present.
         if (uses_commands_) order(job::check, {.what = address_order::kind::check});
     }
 }
@@ -409,7 +412,7 @@ void address_plan::on_checked(const address_result& reply)
 
 void address_plan::on_removed(const address_result& reply)
 {
-    if (is_running(job::raise)) {  // the removal is repeated when that ends
+    if (is_running(job::raise)) {  // still being added, so remove it again afterwards
         remove_at_ = clock::time_point::max();
     } else if (std::exchange(was_added_late_, false)) {
         remove_at_ = now_;
@@ -450,7 +453,7 @@ void address_plan::order(job purpose, address_order what)
     orders_.push_back(std::move(what));
 }
 
-/// Orders a shell command, unless it is empty.
+/// Schedules a shell command, unless it is empty.
 void address_plan::run(job purpose, std::string command)
 {
     if (command.empty()) return;

@@ -101,7 +101,7 @@ public:
     bool has_failed_to_set() const { return is_escalated() && has_failed_to_set_; }
 
 private:
-    /// The purpose of a running order. `raise` adds the virtual IP, and `lower` removes it.
+    /// The purpose of a running action. `raise` adds the virtual IP, and `lower` removes it.
     enum class job : std::uint8_t {
         initial_check,
         escalation,

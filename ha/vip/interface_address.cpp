@@ -177,8 +177,8 @@ octets request_to_set(const config::ip_address& address, const interface_binding
 {
     always_assert(lifetime.count() > 0 && lifetime.count() < forever);
     auto body = body_for(address, binding, device_index);
-    // The lease guarantees that the address is unique, so skip the second of duplicate address
-    // detection.
+    // The leader lease guarantees that the address is unique, so skip IPv6 duplicate address
+    // detection, which takes a second.
     if (!address.is_ipv4()) body.ifa_flags = IFA_F_NODAD;
     request message{RTM_NEWADDR, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE, sequence, body};
     message.add(IFA_LOCAL, address.bytes());
@@ -189,8 +189,8 @@ octets request_to_set(const config::ip_address& address, const interface_binding
         message.add(IFA_LABEL, binding.label.c_str(), binding.label.size() + 1);
     ifa_cacheinfo times{};
     times.ifa_valid = static_cast<std::uint32_t>(lifetime.count());
-    // A deprecated IPv6 address accepts connections, but is not chosen as the source of outgoing
-    // ones (RFC 6724, rule 3), which would break when it moves.
+    // Mark an IPv6 address as deprecated: it then accepts connections, but is not chosen as the
+    // source of outgoing ones (RFC 6724, rule 3), which would break when it moves.
     times.ifa_prefered = address.is_ipv4() ? times.ifa_valid : 0;
     message.add(IFA_CACHEINFO, &times, sizeof times);
     return message.take();

@@ -62,7 +62,7 @@ private:
     std::function<void()> flush_;
     command_handler execute_;
     command_tracker commands_;
-    std::set<std::pair<int, std::uint64_t>> running_;  // by sender and number
+    std::set<std::pair<int, std::uint64_t>> running_;  // commands in progress, by sender and number
     clock::time_point repeat_at_{};
     stop stop_ = stop::own;
 };

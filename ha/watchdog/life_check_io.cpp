@@ -154,7 +154,8 @@ awaitable<void> life_check::ask(const watchdog_node_config* node)
                     .password = plain_password(settings->wd_lifecheck_password),
                     .allows_password_command = false};  // the peer is pgtorii
     target.connect_timeout = limit;
-    // Only the other node knows whether its proxy_protocol_networks contains this one.
+    // Try with and without a PROXY protocol header: only the other node knows whether its
+    // proxy_protocol_networks contains this one.
     auto& needs_header = needs_proxy_header_[node->id];
     auto& cause = causes_[node->id];
     const auto until = clock::now() + limit;

@@ -16,7 +16,7 @@ constexpr clock::duration report_delay = 2s;
 /// Returns the longest time from the start of one probe of a hung server to the end of the next.
 clock::duration report_age_max(const node_config& node)
 {
-    // A server that hangs may still accept the TCP connection.
+    // Use the timeout of the whole check: a server that hangs may still accept the TCP connection.
     const auto limit = node.check_timeout > 0ms ? node.check_timeout : 10s;
     return 2 * limit + std::max<clock::duration>(down_probe_period, node.health_period) + 1s;
 }

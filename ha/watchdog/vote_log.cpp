@@ -14,7 +14,8 @@ server_opinion opinion_on(int node, const consensus& self, clock::time_point now
     if (self.leader() < 0) return lacks_voters(self, now) ? no_quorum : undecided;
     const auto id = static_cast<std::size_t>(node);
     if (self.unreachable_servers()[id]) return down;
-    // The leader's set never includes the primary, so count the peers' reports.
+    // The leader's set of unreachable servers never includes the primary, so count the peers'
+    // reports.
     std::size_t checker_count = 1;
     std::size_t down_vote_count = 1;
     for (const auto& each : self.peers()) {

@@ -62,7 +62,7 @@ consensus_times times_of(const config::settings& settings)
     consensus_times times;
     if (settings.wd_heartbeat_deadtime != default_deadtime)
         times.election = settings.wd_heartbeat_deadtime;
-    // Several heartbeats may be lost before the followers time out.
+    // Send heartbeats often enough that several can be lost before the followers time out.
     times.heartbeat = std::min<clock::duration>(times.heartbeat, times.election / 5);
     return times;
 }

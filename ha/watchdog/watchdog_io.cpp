@@ -199,7 +199,7 @@ awaitable<void> watchdog::hand_over(std::string why)
     consensus_.leave(boot_now(), std::move(why), !is_stopping_);
     flush_and_wake();
     runtime::timer pause{home_};
-    // The consensus limits the duration of the handover.
+    // No timeout is needed here: the consensus state machine ends the handover in bounded time.
     while (consensus_.is_handing_over()) {
         pause.expires_after(shutdown_send_delay / 5);
         const auto passed = co_await pause.async_wait(tuple_token);
@@ -232,7 +232,8 @@ awaitable<bool> watchdog::transfer_leadership(std::string why)
 {
     const auto term = consensus_.term();
     if (!std::exchange(is_stepping_down_, true)) co_await step_down(std::move(why));
-    // The successor may need this node's vote, and has its lease with its first agreed state.
+    // Wait until the successor has replicated its first state, which gives it the leader lease.
+    // Until then it may need this node's vote.
     const auto limit = clock::now() + config_.consensus.times.election;
     while (!(has_leader() && agreed().id.term > term) && clock::now() < limit) {
         runtime::timer pause{home_, shutdown_send_delay / 5};
@@ -390,7 +391,7 @@ void watchdog::flush()
     for (const auto& each : consensus_.take_events()) on_event(each);
     renew_vip_lease();
     track_quorum();
-    // Apply the permission before any message reports that this node's clients have stopped
+    // Apply the write permission before any message reports that this node's clients have stopped
     // writing.
     if (const auto now = current_permission(); now != permission_) {
         permission_ = now;
@@ -445,7 +446,8 @@ void watchdog::track_quorum()
         no_quorum_since_.reset();
     else if (!no_quorum_since_)
         no_quorum_since_ = clock::now();
-    // A leader relies on its grants to know which nodes write.
+    // End pcp_serve_alone once there is a leader, which assumes that only nodes with its permission
+    // write.
     if (serve_alone_primary_ >= 0 && has_leader())
         stop_serving_alone("The watchdog has a leader again.");
 }
@@ -482,7 +484,8 @@ write_permission watchdog::current_permission() const
     const auto& state = agreed.id.number > 0 ? agreed : consensus_.newest();
     const auto until = consensus_.grant_until();
     const bool is_draining = state.plan.what == agreed_plan::kind::switchover;
-    // New transactions also wait if the renewal of the grant is late.
+    // New transactions wait during a switchover, and when the leader's write permission is about to
+    // expire.
     const bool is_ending = is_draining || until <= now + config_.consensus.times.lease() / 4;
     return {.level = until <= now ? closed
                      : is_ending  ? ending

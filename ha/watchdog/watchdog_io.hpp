@@ -135,7 +135,9 @@ public:
     void use_tls(const runtime::tls_contexts& tls);
 
 private:
+    /// The main loop: runs the timers of the consensus and the periodic checks.
     runtime::awaitable<void> work();
+    /// These write the state file.
     runtime::awaitable<void> write();
     runtime::awaitable<void> write_now(std::string text);
     void flush();

@@ -96,7 +96,8 @@ std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& out)
     return bytes + finish_code(out.code);
 }
 
-/// The referenced table of a foreign key has triggers such as "RI_FKey_cascade_del".
+/// Derives a foreign key's action from the name of its trigger on the referenced table, such as
+/// "RI_FKey_cascade_del".
 void add_foreign_key(const catalog_row& row, writes_entry& out)
 {
     using namespace table_event;
@@ -122,7 +123,8 @@ void add_action(const catalog_row& row, oid table, writes_entry& out)
         action.user = row.name;
     } else if (row.what == "rule") {
         action.events = row.name == "2" ? update : row.name == "3" ? insert : delete_;
-        // The rule of pg_settings can only set what that view lists.
+        // The built-in rule on pg_settings calls set_config(), but only for the settings that this
+        // view lists.
         if (table < first_user_oid) action.code.effects &= ~effect::computes_setting_name;
     } else if (!row.name.empty()) {
         action.is_deferrable = row.name.front() == 't';
@@ -152,7 +154,8 @@ std::size_t read_rows(row_list rows, oid object, writes_entry& out)
     return bytes + out.cascades.size() * sizeof(writes_entry::cascade);
 }
 
-/// PostgreSQL undoes a SET clause on return, but the connection remembers a custom name.
+/// Records a function's SET clause. PostgreSQL restores the value on return, but a custom setting
+/// stays defined on the connection.
 void add_set_clause(std::string_view clause, function_entry& out)
 {
     const auto sign = clause.find('=');
@@ -252,7 +255,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, path_entry& out)
     return bytes;
 }
 
-/// Returns the names whose DDL can change a row.
+/// Returns the set of object names on which DDL can change this catalog row.
 name_mask names_in(const catalog_row& row)
 {
     const auto is = [&row](std::string_view what) {
@@ -262,10 +265,11 @@ name_mask names_in(const catalog_row& row)
     if (is("relation") || is("type name") || is("function")) names = mask_of(row.name);
     if (is("in tree")) names |= tree_members;
     if (is("match") || is("domain")) names |= droppable_objects;
-    // An index or a sequence may be that of a partition.
+    // An index or a sequence may belong to a partition, so DDL on the parent table can change it.
     if (is("dependent")) names |= dependent_objects | tree_members;
     if (is("type") && row.name == "c") names |= dependent_objects;
-    // The table is referenced by a foreign key.
+    // An RI_FKey_*_del trigger: DDL on the referencing table of the foreign key can change this
+    // one.
     if (row.name.ends_with("_del\"")) names |= dependent_objects;
     return names;
 }

@@ -204,7 +204,8 @@ catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, 
 
 void catalog_store::add_stale(std::size_t count, std::vector<entry_key>& keys) const
 {
-    // A client waits for these, and should not wait for the partitions of another table.
+    // Refresh only small entries: a client waits for this lookup, and should not wait for the
+    // partitions of an unrelated table.
     constexpr std::size_t small_bytes = 8UL * 1024;
     const auto is_small = [this](const entry_key& key, const cache_entry& stored) {
         const auto entry = key.kind == entry_kind::relation_writes

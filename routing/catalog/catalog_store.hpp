@@ -94,7 +94,7 @@ private:
         bool needs_reread = false;  // the name was not found in a new search path
         bool is_used_since_read = false;
         bool has_new_match = false;         // another object with this name has appeared
-        std::uint32_t read_count = 0;       // in the period of its last use
+        std::uint32_t read_count = 0;       // reads in the check period of its last use
         std::uint32_t unchanged_count = 0;  // consecutive recent reads that found no change
         std::uint32_t postponed_count = 0;  // since the last read
     };

@@ -43,7 +43,8 @@ unsigned events_of_targets(const statement_facts& statement)
     }
 }
 
-/// Some calls are syntax of later versions, or casts such as uuid(x).
+/// Whether a call may work without a function of that name in the catalog: it may be syntax of a
+/// later version, or a cast such as uuid(x).
 bool may_be_syntax(std::string_view function)
 {
     function.remove_prefix(function.rfind('.') + 1);
@@ -94,7 +95,8 @@ private:
 void code_summary::add_setting(std::string_view name, bool is_local)
 {
     effects |= effect::leaves_state | effect::sets_state;
-    // The names in the rest of the code may then resolve to something else.
+    // After a change of search_path, the role or an unknown setting, the names in the rest of the
+    // code may resolve to something else.
     if (name.empty() || is_namespace_setting(name)) effects |= effect::unknown;
     if (!name.empty() && name.find('.') == std::string_view::npos) return;
     if (is_checkable_setting(name))
@@ -105,7 +107,8 @@ void code_summary::add_setting(std::string_view name, bool is_local)
 
 void code_summary::add_type(oid type)
 {
-    // regproc to regtype, and arrays of the last two, show the current names of other objects.
+    // Values of regproc to regtype, regclass[] and regtype[] print the current names of other
+    // objects, so they can change without a write.
     const bool names_objects =
         type == 24 || (type >= 2202 && type <= 2206) || type == 2210 || type == 2211;
     if (names_objects) effects |= effect::varies;
@@ -151,7 +154,7 @@ void add_names(const statement_facts& statement, code_summary& into)
             (statement.relations.size() > 1 || statement.calls_unknown_function ||
              statement.calls_writing_function || !statement.operators.empty());
     }
-    // DDL has IF EXISTS, and types such as serial.
+    // In DDL a name need not be in the catalog: there is IF EXISTS, and types such as serial.
     const bool is_ddl = utility == utility_kind::evaluates;
     const auto add_relations = [&](const std::vector<std::string>& list, unsigned events) {
         const auto created = std::ranges::find(list, statement.created);

@@ -85,7 +85,8 @@ std::optional<effect_check> effect_check::read(std::string_view value, const cou
         }
         if (group.has_pending) parsed.pending = catalog_groups.at(i).scope;
     }
-    // Rows stay pending for a second, and the last check has accounted for those that it saw.
+    // A backend reports its row counters only once a second. Unreported counts that the last check
+    // has already seen are no new DDL.
     if (!parsed.has_reported && last.pending == hash_of(pending_rows, scan_count))
         parsed.pending = ddl_scope::none;
     parsed.baseline.pending = hash_of(pending_rows, scan_count + 1);

@@ -4,8 +4,8 @@
 
 namespace pgtorii::routing {
 
-/// Also examines two entries when the cache is not full, so that entries for expired queries do not
-/// accumulate.
+/// Frees space for `wanted` bytes. Even if the cache is not full, it examines two entries, so that
+/// entries for expired queries do not accumulate.
 void facts_memo::evict(std::size_t wanted)
 {
     for (int count = 0; !by_age_.empty(); ++count) {

@@ -42,7 +42,8 @@ private:
         }
     };
     struct entry {
-        // Both come from make_shared, so these keep their addresses from being used again.
+        // The map's key is the addresses of these two. They come from make_shared, so the weak
+        // pointers keep those addresses from being reused.
         std::weak_ptr<const catalog_namespace> space;
         std::weak_ptr<const query_facts> text;
         catalog_facts facts;

@@ -69,13 +69,15 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
     if (!found.entry) return nullptr;
     names_ |= found.entry->names & ~droppable_objects;
     has_unreadable_object_ |= !found.entry->exists();
-    // A name matters only through the objects that it resolves to.
+    // Hash only the entries of objects: a name matters only through the objects that it resolves
+    // to.
     if (key.kind >= entry_kind::relation && key.kind != entry_kind::search_path)
         version_ += found.entry->version;
     return found.entry;
 }
 
-/// The decision for a relation also holds for its writes_entry, which is always found after it.
+/// Whether rereading this stale relation is put off. The decision also holds for its writes_entry,
+/// which is always looked up after it.
 bool name_resolver::is_postponed(const entry_key& key)
 {
     if (key.kind != entry_kind::relation && key.kind != entry_kind::relation_writes) return false;
@@ -95,7 +97,8 @@ bool name_resolver::convert(std::string& name, std::string_view encoding)
     return found != nullptr;
 }
 
-/// With a schema for each tenant, the tables of one name are read together.
+/// Prefetches the tables of the same name in other schemas, which saves lookups if each tenant has
+/// a schema.
 void name_resolver::read_ahead(const name_entry& name, const name_use& use, oid wanted)
 {
     constexpr std::size_t count_max = 128;
@@ -136,7 +139,8 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
                 found.objects.push_back(each.object);
         }
     }
-    // PostgreSQL discards all plans itself when an operator changes.
+    // A new object may hide the one in cached plans. Operators are exempt: PostgreSQL discards all
+    // plans itself when one changes.
     if (meaning_count > 1 && kind != entry_kind::operator_name && use.what != name_use::kind::field)
         may_shadow_object_ |= store_.take_new_match(key);
     if (found.objects.empty() && found.builtin_volatility == 0 && !use.is_optional &&
@@ -147,7 +151,8 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
     }
     if (use.what == name_use::kind::relation && !found.objects.empty())
         read_ahead(*entry, use, found.objects.front());
-    // Two operators of a query may have exchanged their functions.
+    // Hash each name with its object, so that the version changes even if two operators swap their
+    // functions.
     for (const auto each : found.objects) version_ += hash_of(use.name, each);
     return found;
 }

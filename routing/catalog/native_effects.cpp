@@ -19,7 +19,8 @@ struct prefix_effects {
 constexpr unsigned lasting_effect = effect::leaves_state | effect::sets_state;
 constexpr unsigned hidden_write = effect::needs_primary | effect::writes_unknown;
 
-/// The first match applies. These are also the prefixes of the functions' symbols in C.
+/// The effects of built-in functions by name prefix; the first match applies. These are also the
+/// prefixes of the functions' symbols in C.
 constexpr auto builtin_prefixes = std::to_array<prefix_effects>({
     {"set_config", lasting_effect | effect::unknown | effect::computes_setting_name},
     {"setseed", lasting_effect},
@@ -127,7 +128,7 @@ unsigned effects_of_volatility(std::string_view name, char volatility)
         name.starts_with("pg_") || name.starts_with("txid_") || name.ends_with("_description");
     if (volatility == 's')
         return effect::varies | (is_system_function ? effect::reads_beyond_tables : 0);
-    // The server may be newer than the list of built-in functions.
+    // A VOLATILE built-in that pgtorii does not list, as on a newer server, may do anything.
     const bool is_listed = effect_of_builtin(name) != function_effect::unknown;
     return effect::varies | effect::is_volatile | effect::reads_beyond_tables |
            (is_listed ? 0 : effect::unknown);
@@ -138,7 +139,8 @@ unsigned effects_of_c_function(std::string_view library, std::string_view name, 
     if (library.starts_with("$libdir/")) library.remove_prefix(library.find('/') + 1);
     if (name.starts_with("dblink_connect")) return effect::unknown | effect::sets_state;
     if (std::ranges::count(stateless_libraries, library) > 0) return 0;
-    if (library.starts_with("be_")) library.remove_prefix(3);  // be_lowrite
+    // The C symbol of lowrite() is be_lowrite.
+    if (library.starts_with("be_")) library.remove_prefix(3);
     const bool is_unknown =
         volatility == 'v' ||
         (volatility == 's' && std::ranges::count(querying_libraries, library) > 0);

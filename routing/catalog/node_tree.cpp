@@ -78,7 +78,8 @@ void add_tree_call(oid function, std::string_view rest, code_summary& into)
     }
 }
 
-/// `node` is the rest of the tree from the opening brace of a node.
+/// Whether a node is CURRENT_TIMESTAMP or the like, or a constant such as 'now'. `node` is the rest
+/// of the tree from its opening brace.
 bool is_transaction_time(std::string_view node)
 {
     constexpr std::string_view keyword = "{SQLVALUEFUNCTION :op ";

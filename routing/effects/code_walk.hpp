@@ -65,6 +65,7 @@ private:
     /// The OID of `record`. In value_types_ it stands for any row type that has a cast.
     static constexpr oid castable_row = 2249;
 
+    /// Queues an object for a visit, unless it was already reached in this context.
     void reach(entry_kind kind, oid object, const call_context& context, unsigned events = 0)
     {
         const object_visit visit{kind, object, events, context};
@@ -110,9 +111,10 @@ private:
     std::set<std::pair<name_use, call_context>> used_names_;
     std::vector<object_visit> pending_;
     std::set<oid> value_types_;  ///< The types of which the statement may have values.
-    // Each of these visits is due when its type is among value_types_.
+    // Cast functions to visit once their source type is among value_types_.
     std::set<std::pair<oid, object_visit>> waiting_casts_;
-    /// A temporary table, whose column types are unknown, makes all of these due.
+    /// Overloads to visit once their type is among value_types_. All are visited if a temporary
+    /// table, whose column types are unknown, may be used.
     std::set<std::pair<oid, object_visit>> waiting_overloads_;
     resolution result_;
     catalog_facts& facts_ = result_.facts;

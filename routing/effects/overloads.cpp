@@ -36,7 +36,8 @@ bool is_base_type(const type_entry* type)
     return type && type->input_function >= first_user_oid;
 }
 
-/// Most extensions compare their types in C. Only the casts of the operands can matter then.
+/// Whether this is an effect-free comparison of an extension's types, as is usual in C. Only the
+/// casts of the operands can matter then.
 bool is_pure_comparison(name_resolver& names, const name_use& use, const function_entry& function)
 {
     return is_comparison(use) && function.is_immutable && function.code.effects == 0 &&
@@ -56,14 +57,15 @@ oid compared_enum(name_resolver& names, const name_use& use, const std::vector<o
     if (other != type && !has_own_comparisons(other)) return 0;
     const auto* const entry = find_user_type(names, type);
     if (!entry || !entry->is_enum) return 0;
-    // A function with the name of the enum would hide that f(x) is a cast.
+    // Give up if a function has the enum's name: f(x) could then be an unnoticed cast to the enum.
     const auto* const namesake =
         names.find<name_entry>({entry_kind::function_name, 0, entry->name});
     return namesake && namesake->matches.empty() && namesake->builtin_volatility == 0 ? type : 0;
 }
 
-/// postgis_topology and postgis_raster overload common functions of geometries, partly with dynamic
-/// SQL. Those overloads only read, and their arguments are not written as untyped constants.
+/// Returns the raster or topogeometry type among the arguments, or zero. postgis_topology and
+/// postgis_raster overload common functions of geometries, partly with dynamic SQL. Those overloads
+/// only read, and their arguments are not written as untyped constants.
 oid postgis_argument(name_resolver& names, const std::vector<oid>& arguments)
 {
     for (const auto each : arguments) {
@@ -111,7 +113,8 @@ void code_walk::note_cast(oid function)
                            (!entry->is_immutable && entry->code.uses_objects());
 }
 
-/// Returns a type without whose values a statement cannot call the function by this name, or zero.
+/// Returns a type of which the statement must have a value to call this overload, or zero if none
+/// is known.
 oid code_walk::required_type(const name_use& use, const function_entry& function,
                              const call_context& context)
 {
@@ -165,12 +168,13 @@ void code_walk::add_domain_casts(const name_use& use, const call_context& contex
 /// SQL.
 void code_walk::add_inbound_cast(const environment_entry::cast& cast, const call_context& context)
 {
-    // Arrays and the rows of partitions occur without a visit to their types.
+    // Always count a cast from a built-in type, an array or a partition's row type: values of those
+    // types are not tracked.
     const auto* const source = find_user_type(names_, cast.source);
     if (!source || source->name.empty() || source->is_inherited)
         return reach(entry_kind::function, cast.function, context);
-    // A temporary table counts as plain despite an IMMUTABLE cast, so it may have a column of the
-    // source type.
+    // Temporary tables are not tracked for IMMUTABLE casts, so any of them may have a column of the
+    // source type. waiting_overloads_ allows for that.
     const auto* const entry = names_.find<function_entry>({entry_kind::function, cast.function});
     auto& waiting = entry && entry->is_immutable && entry->code.uses_objects() ? waiting_overloads_
                                                                                : waiting_casts_;

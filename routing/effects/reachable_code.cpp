@@ -31,8 +31,9 @@ bool may_be_truncated(const name_use& use)
     return use.what != name_use::kind::field && (is_long(use.schema) || is_long(use.name));
 }
 
-/// Few reads coerce anything, so only visible, lasting effects are kept. Otherwise a domain with a
-/// validator in PL/Perl would add a check to each read of its tables.
+/// Filters the effects of a domain's constraints for a read. Few reads coerce a value to the
+/// domain, so only visible, lasting effects are kept. Otherwise a domain with a validator in
+/// PL/Perl would add a check to each read of its tables.
 unsigned effects_of_coercion(unsigned effects)
 {
     using namespace effect;
@@ -110,7 +111,8 @@ void code_walk::add_code(const code_summary& code, const call_context& context, 
     }
 }
 
-/// In a function, a name that does not exist raises an error, or is a temporary table.
+/// Handles a name that is not in the catalog. In a function, such a name raises an error, or is a
+/// temporary table.
 void code_walk::add_unresolved(const name_use& use, const call_context& context)
 {
     using enum name_use::kind;
@@ -144,7 +146,8 @@ void code_walk::add_name(const name_use& use, const call_context& context)
         add_effects(effects_of_builtin(use.name), context);
     if (found.objects.empty() && found.builtin_volatility == 0) add_unresolved(use, context);
     if (found.has_domain) add_domain_casts(use, context);
-    // These create the temporary schema if it comes first in the path.
+    // current_schema() and current_schemas() create the temporary schema if it comes first in
+    // search_path, which a standby cannot do.
     if (use.what == function && use.name.starts_with("current_schema") &&
         scopes_[context.scope].may_create_temporary())
         add_effects(effect::needs_primary, context);
@@ -191,14 +194,16 @@ void code_walk::visit_relation(const object_visit& visit)
         std::ranges::copy(relation->tables, std::back_inserter(facts_.tables));
     if (!relation->tree.empty()) facts_.trees.push_back(relation->tree);
     facts_.reads_system_catalog |= visit.context.is_in_query && relation->is_system;
-    // A function could catch the standby's error, and return a wrong result.
+    // An unlogged table needs the primary even inside a function, which could catch the standby's
+    // error and return a wrong result.
     if (inner.from != origin::write && !inner.is_coercion)
         facts_.reads_unlogged_table |= relation->has_unlogged;
     if (inner.decides_route()) {
         facts_.reads_foreign_table |= relation->has_foreign;
         facts_.hides_rows |= relation->has_row_security;
     }
-    // PostgreSQL does not check that an IMMUTABLE function reads no table.
+    // Treat a table read inside any function as varying: PostgreSQL does not check that an
+    // IMMUTABLE function reads no table.
     if (relation->is_system || inner.is_in_function) add_effects(effect::varies, inner);
     if (relation->kind == 'S') add_effects(effect::reads_server_state, inner);
     if (relation->is_system || relation->has_foreign) effects_ |= effect::reads_beyond_tables;
@@ -228,7 +233,8 @@ void code_walk::add_written(const relation_entry& relation, const call_context& 
     note_user_code(context);
 }
 
-/// nextval() in a default is so common that it does not count as code.
+/// Adds the effects of defaults. nextval() is so common there that it is only noted as a use of a
+/// sequence, not as user code.
 void code_walk::add_defaults(const code_summary& code, unsigned events, const call_context& context)
 {
     add_code(code, context, effect::advances_sequence);
@@ -279,8 +285,8 @@ void code_walk::visit_function(const object_visit& visit)
     const auto* const function = names_.find<function_entry>({visit.kind, visit.object});
     if (!function) return;
     const auto& context = visit.context;
-    // In a view, pg_is_in_recovery() only counts as volatile, which the function lists may
-    // override.
+    // In a view, pg_is_in_recovery() only counts as volatile, which the configured function lists
+    // may override.
     constexpr oid pg_is_in_recovery = 3810;
     auto declared = function->declared_effects;
     if (visit.object == pg_is_in_recovery && !context.is_in_function)
@@ -295,7 +301,8 @@ void code_walk::visit_function(const object_visit& visit)
     auto inner = context;
     inner.is_in_function = true;
     inner.is_in_immutable |= function->is_immutable;
-    // The defaults and domains of arguments are evaluated by the caller.
+    // The defaults and domains of arguments are evaluated under the caller's role and search_path,
+    // not the function's.
     for (const auto each : function->code.functions) reach(visit.kind, each, inner);
     for (const auto each : function->code.types)
         reach(entry_kind::type, each, inner, table_event::insert);
@@ -337,7 +344,8 @@ void code_walk::finish()
     facts_.temporary_tables_are_plain =
         !has_type_with_code_ &&
         !(may_store_calls_ && (has_user_function_ || has(sets_state | reads_sequence | unknown)));
-    // CREATE TABLE AS keeps the types of its query, whose code a later statement runs.
+    // A table from CREATE TABLE AS keeps the column types of its query, so a later statement may
+    // run their domain constraints or casts unnoticed.
     if (code_creates_table_ && has_type_with_code_) effects_ |= unknown;
 
     for (auto* const each : {&facts_.tables, &facts_.trees, &facts_.written_tables,
@@ -367,7 +375,8 @@ void code_walk::finish()
     facts_.version = names_.version();
     facts_.names = names_.names();
 
-    // A query may create the temporary table that it uses.
+    // A relation is not missing if the query itself creates it as a temporary table. It may have a
+    // serial column, though.
     facts_.numbers_rows |= std::erase_if(facts_.missing_relations, [this](const auto& each) {
                                return std::ranges::binary_search(facts_.temporary_tables, each);
                            }) > 0;
@@ -384,8 +393,8 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
 {
     environment_ = names_.find<environment_entry>({});
     const auto key = path_key(store_, namespace_key);
-    // While the entry of roles and schemas is stale, the search path's cache key may be about to
-    // change.
+    // Do not request the search path while the entry of roles and schemas is stale: the path's
+    // cache key depends on that entry.
     const auto* const path =
         names_.is_complete() || store_.peek(key) ? names_.find<path_entry>(key) : nullptr;
     code_summary code;
@@ -409,7 +418,7 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     } else {
         scopes_.emplace_back();
     }
-    // Names beyond ASCII wait until the encoding is known.
+    // Do not look up non-ASCII names until the client's encoding is known.
     std::erase_if(code.names, [path](const name_use& each) {
         return each.name.empty() || (!path && std::ranges::any_of(each.name, is_high));
     });

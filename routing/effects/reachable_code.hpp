@@ -9,6 +9,7 @@
 
 namespace pgtorii::routing {
 
+/// The result of looking up a query's names in the catalog cache.
 struct resolution {
     /// Entries that must be read first. The other members are valid only if this is empty.
     std::vector<entry_key> missing;

@@ -107,9 +107,11 @@ verdict verdict_of_code(const statement_facts& facts, const catalog_facts& catal
     if (catalog.computes_setting_name) found.doubt = doubt::unseen_function;
     found.computes_local_name = catalog.computes_local_name;
     if (catalog.code_reads_numbers) found.state |= verdict::reads_sequences;
-    // The names in the code were resolved as they were before this statement.
+    // The analysis of the code is invalid if this statement changes search_path or the role,
+    // because its names were resolved before.
     const bool changes_name_resolution = (state_of_text(facts) & verdict::namespace_) != 0;
-    // A user's own set_config() may have been called instead of the one that is recorded.
+    // Leave the effects unknown in these cases. A SELECT set_config() that runs user code may have
+    // called a user's function of that name.
     if (!catalog.code_is_analyzed || changes_name_resolution || is_set_by_select(facts))
         return found;
     found.catalog = catalog_effect::none;
@@ -196,7 +198,8 @@ verdict verdict_of_unknown_utility(const statement_facts& facts)
 {
     verdict found{.doubt =
                       facts.calls_unknown_function ? doubt::unseen_function : doubt::event_trigger};
-    // DROP may name permanent objects beside the temporary one, and a query may run anything.
+    // DDL that names temporary tables has no unknown session effects. That excludes DROP, which may
+    // also name permanent objects, and queries, which may run anything.
     if (facts.creates_temp && !facts.relations.empty() &&
         facts.utility != utility_kind::runs_query && facts.utility != utility_kind::truncate &&
         !facts.calls_unknown_function)
@@ -221,7 +224,8 @@ verdict verdict_of_utility(const statement_facts& facts, const catalog_facts* ca
     if (facts.creates_temp && !is_temporary && !is_plain && facts.utility != utility_kind::truncate)
         return verdict_of_unknown_utility(facts);
     auto found = verdict_of_query(facts, catalog);
-    // Like a write, the statement relies on what its names resolve to until its transaction ends.
+    // Treat DDL on temporary tables as a write: it too relies on what its names resolve to until
+    // its transaction ends.
     if (is_temporary)
         found.writes = std::max(found.writes, extent::tables);
     else if (facts.changes_schema)
@@ -234,7 +238,8 @@ verdict verdict_of_utility(const statement_facts& facts, const catalog_facts* ca
     return found;
 }
 
-/// PostgreSQL restores the settings after the expressions of indexes and statistics have run.
+/// VACUUM, ANALYZE and the like leave no session state: PostgreSQL restores the settings after
+/// running the expressions of indexes and statistics.
 verdict verdict_of_maintenance(const statement_facts& facts, const catalog_facts* catalog)
 {
     verdict found{.state = 0, .doubt = doubt::none};
@@ -302,7 +307,8 @@ bool executes(const statement_facts& facts)
     return facts.kind == statement_kind::execute || !facts.executed.empty();
 }
 
-/// Settings that EXECUTE changes are not in the session's recorded settings.
+/// Adjusts a prepared statement's effects for EXECUTE: pgtorii does not record the settings that it
+/// changes, and so cannot replay them.
 verdict as_executed(verdict prepared)
 {
     if (prepared.leaves(verdict::recorded_settings))
@@ -410,7 +416,7 @@ verdict verdict_of(const statement_facts& statement, const catalog_facts* catalo
     auto found = verdict_by_kind(statement, catalog);
     found.state |= state_of_text(statement);
     if (statement.utility != utility_kind::none || !statement.has_into) return found;
-    // DDL below EXPLAIN ANALYZE or UNION.
+    // A table is created by an INTO clause nested in EXPLAIN ANALYZE or UNION, so this is DDL.
     found.creates_temporary_code |= statement.creates_temp;
     if (statement.changes_schema) {
         found.add({.doubt = doubt::event_trigger});
@@ -434,7 +440,8 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
     for (std::size_t i = 0; i < text.statements.size(); ++i) {
         const auto& each = text.statements[i];
         const auto* known = i < resolved_count && !has_executed ? catalog : nullptr;
-        // Only event triggers matter to a mere definition, and DDL on relations adds none.
+        // DDL that only stores a definition runs no code except event triggers. Earlier DDL on
+        // relations adds none, so it needs no new catalog lookup.
         static const catalog_facts no_event_trigger;
         if (!known && catalog && each.utility == utility_kind::defines && !has_executed &&
             !all.leaves(~unsigned{verdict::sequence_values}) && all.ddl == ddl_scope::relations &&

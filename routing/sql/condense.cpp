@@ -86,7 +86,7 @@ private:
     /// Returns true if it has dropped the item with the comma before it.
     bool end_item()
     {
-        constexpr std::size_t kept_count = 4;  // the grammar counts arguments up to here
+        constexpr std::size_t kept_count = 4;  // the grammar may need up to four arguments
         auto& open = lists_.back();
         if (is_constant_item(std::string_view{out_}.substr(open.item))) {
             out_.resize(open.item);

@@ -9,8 +9,9 @@
 namespace pgtorii::routing {
 
 struct condensed_statement {
-    /// Without comments, with one fixed value for all constants of a kind, and without the items of
-    /// a list that then repeat their predecessor. It has the names and clauses of the original.
+    /// The statement without comments, with one fixed value for all constants of a kind, and
+    /// without the items of a list that then repeat their predecessor. It has the names and clauses
+    /// of the original.
     std::string text;
     /// The position of the original statement, as in statement_facts.
     std::uint32_t offset = 0;

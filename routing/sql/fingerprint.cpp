@@ -11,7 +11,8 @@ namespace {
 
 bool is_tree_costly(const text_outline& shape, double share)
 {
-    // A flat statement costs about as much as its analysis, so `share` is ignored for it.
+    // For a shallow parse tree the fingerprint costs about as much as the analysis, so it is never
+    // too costly.
     constexpr std::uint32_t flat_height_max = 12;
     constexpr double query_cost_max = 100'000;  // tokens times height; each takes up to 0.3 us
     return shape.height > flat_height_max &&
@@ -34,7 +35,8 @@ bool is_accepted_by_parser(const char* sql)
     return is_accepted;
 }
 
-/// Leaves out punctuation and signs with the literals, so that lists of any length are equal.
+/// Hashes names, keywords and operators. Literals, minus signs and punctuation are left out, so
+/// that lists of constants hash alike at any length.
 std::uint64_t hash_tokens(const char* sql)
 {
     std::uint64_t hash = 0;

@@ -20,7 +20,8 @@ found_names names_in_text_array(std::string_view array)
 
 found_names names_in_binary_array(std::string_view array)
 {
-    // The number of dimensions, the flags, the element type, the length and the lower bound.
+    // The header has the number of dimensions, the flags, the element type, the length and the
+    // lower bound.
     constexpr std::size_t header_bytes = 20;
     constexpr std::string_view zeros{"\0\0\0", 3};
     if (array.size() < 4 || !array.starts_with(zeros) || (array[3] != 0 && array[3] != 1))

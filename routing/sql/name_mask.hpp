@@ -30,7 +30,8 @@ inline constexpr name_mask object_classes = ~(low_name_field | high_name_field);
 
 inline name_mask mask_of(std::string_view name)
 {
-    // A name beyond ASCII differs between encodings, and one with a dot looks like a qualified one.
+    // Hash only the part after the last dot, which may end a schema. All non-ASCII names share one
+    // hash, because their bytes differ between encodings.
     name.remove_prefix(name.rfind('.') + 1);
     auto hash = std::hash<std::string_view>{}(name);
     for (const char each : name) {

@@ -120,7 +120,7 @@ private:
     void add_type(token_run type)
     {
         auto name = type.take_until({"%"});
-        // The row type of a table stands for the type of its column.
+        // For table.column%TYPE, use the table's row type, which includes the column's type.
         if (type.has({"type"}, 1)) {
             if (name.name_length() < 3) return;
             name = name.take(name.name_length() - 2);
@@ -212,7 +212,7 @@ private:
     void read_simple(token_run line)
     {
         if (line.has({":=", "=", "["}, line.name_length())) {
-            add_expression(line.take_until({":=", "="}));  // for its subscripts
+            add_expression(line.take_until({":=", "="}));  // the target may have subscripts
             line.take(1);
             add_expression(line);
         } else if (line.skip({"return"})) {

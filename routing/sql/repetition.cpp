@@ -33,7 +33,7 @@ bool is_constant(const token& current)
     }
 }
 
-/// Returns true for functions whose constant arguments affect the facts.
+/// Returns true for functions whose constant arguments affect the analysis of the statement.
 bool reads_constants(std::string_view word)
 {
     return equals_ignoring_case(word, "set_config") ||
@@ -122,7 +122,7 @@ private:
         } else {
             parent.tokens += done.tokens;
         }
-        // (1, 2) is like (1, 2, 3).
+        // Hash a run of equal shapes once, so that (1, 2) has the same shape as (1, 2, 3).
         if (shape != parent.last_part) parent.shape = mixed_hash(parent.shape, done.shape);
         parent.last_part = shape;
         done = {.number = done.number + 1};
@@ -161,7 +161,8 @@ private:
             begin_item(at, true);
         } else if (c == ';') {
             begin_item(at, false);
-            // Each statement has facts of its own.
+            // Start a new list: each statement is analyzed separately, so it repeats nothing of
+            // another.
             lists_.back().id = ++last_id_;
             lists_.back().item.number = 0;
             lists_.back().term.tokens = semicolon_weight;

@@ -56,7 +56,8 @@ bool is_string(const bound_value& value)
     return is_untyped(value) || value.type == text_oid || value.type == varchar_oid;
 }
 
-/// Reads the third argument. NULL means false there.
+/// Reads set_config()'s third argument, is_local, where NULL means false. Returns nullopt if it is
+/// unknown.
 std::optional<bool> locality_of(const set_config_call& call,
                                 std::span<const bound_value> parameters)
 {
@@ -114,7 +115,8 @@ bool is_assignable(std::string_view name)
            name != "default_transaction_isolation";
 }
 
-/// SET would quote the value of these as one name, or print their list differently.
+/// These settings are replayed with set_config(): SET would quote their list as one name, or print
+/// it differently.
 bool is_list_setting(std::string_view name)
 {
     return name == "search_path" || name == "temp_tablespaces" || name == "createrole_self_grant" ||
@@ -132,7 +134,7 @@ std::string sql_of_assignment(std::string_view name, std::optional<std::string_v
         sql.append(is_local ? local_call_end : session_call_end);
         return sql;
     }
-    // In quotes, since a part may be a keyword: "app"."user".
+    // Quote each part of the name, since it may be a keyword: "app"."user".
     sql += is_local ? "SET LOCAL \"" : "SET \"";
     for (auto dot = name.find('.'); dot != std::string_view::npos; dot = name.find('.')) {
         sql.append(name.substr(0, dot)).append("\".\"");
@@ -172,7 +174,8 @@ std::optional<assignment> assignment_of(const set_config_call& call,
     return parsed;
 }
 
-/// A parameter that is also a third argument may be a boolean, whose text the server normalizes.
+/// Whether a parameter is used both as is_local and as a name or value. It may then be a boolean,
+/// whose text the server normalizes.
 bool mixes_parameter_types(std::span<const set_config_call> calls)
 {
     std::vector<std::uint32_t> booleans;
@@ -201,7 +204,8 @@ bool has_escape_string(std::string_view sql)
     return false;
 }
 
-/// The parser decodes escapes as UTF-8, which need not be the client's encoding.
+/// Such a value is unsafe to replay if it came from an escape: the parser decodes escapes as UTF-8,
+/// which need not be the client's encoding.
 bool has_non_ascii_value(std::span<const set_config_call> calls)
 {
     return std::ranges::any_of(calls, [](const set_config_call& each) {
@@ -254,13 +258,14 @@ std::optional<std::vector<std::string>> names_of_call(const set_config_call& cal
     return names;
 }
 
-/// Adds the names that the statement computes from constants.
+/// Adds the setting names that the statement computes from constants.
 void resolve_setting_names(statement_facts& facts)
 {
     const bool may_read_settings = !facts.relations.empty() || facts.calls_unknown_function ||
                                    !facts.operators.empty() || !facts.cast_types.empty() ||
                                    reads_settings(facts);
-    // Other calls become assignments, unless their arguments are so unusual that they may fail.
+    // Only calls with a computed name or value matter here. The others are translated to SET,
+    // unless their arguments are so unusual that they may fail.
     const bool computes = std::ranges::any_of(facts.set_config_calls, [](const auto& call) {
         return call.name.what == argument_kind::computed ||
                call.value.what == argument_kind::computed;
@@ -286,7 +291,8 @@ std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
     all.reserve(calls.size());
     for (const auto& call : calls) {
         auto parsed = assignment_of(call, parameters);
-        // The other values would be replayed in the wrong encoding.
+        // Give up if client_encoding is set with other settings, whose values would be replayed in
+        // the wrong encoding.
         if (!parsed || (calls.size() > 1 && parsed->name == "client_encoding")) return {};
         all.push_back(*std::move(parsed));
     }

@@ -55,7 +55,8 @@ void statement_scan::take(char c)
         return;
     case scan_state::tag: return take_tag(c);
     case scan_state::dollar_string:
-        // A dollar sign occurs at both ends of a tag and nowhere else in it.
+        // Match the closing tag. A mismatch can restart only at a dollar sign, which occurs only at
+        // the ends of a tag.
         tag_matched_ = c == tag_[tag_matched_] ? tag_matched_ + 1 : c == '$' ? 1 : 0;
         if (tag_matched_ == tag_.size()) state_ = scan_state::code;
         return;
@@ -107,7 +108,7 @@ void statement_scan::begin_string(char quote)
 {
     state_ = scan_state::string;
     quote_ = quote;
-    // The continuation of E'..' has escapes too.
+    // A string that directly follows E'..' continues it, and so has backslash escapes too.
     const bool has_prefix = word_size_ == 1 && (last_ == 'e' || last_ == 'E');
     has_escapes_ = quote == '\'' && (has_prefix || has_escapes_);
 }

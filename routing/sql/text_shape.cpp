@@ -59,8 +59,9 @@ std::size_t shape_bucket(std::string_view sql)
     constexpr std::uint64_t multiplier = 0x9E37'79B9'7F4A'7C15;  // 2^64 / golden ratio
     std::uint64_t hash = 0;
     for (const auto word : words) {
-        // The hash ends at the first of / - ' %, which differ in two bits and become zero bytes.
-        // On a big-endian machine it ends elsewhere, which costs only time.
+        // End the hash where a comment or string may begin: at the first of / - ' %, which differ
+        // in two bits and become zero bytes here. On a big-endian machine it ends elsewhere, which
+        // costs only time.
         const auto bytes = (word | ones * 0x0A) ^ (ones * '/');
         const auto stops = (bytes - ones) & ~bytes & (ones * 0x80);
         if (stops != 0) {

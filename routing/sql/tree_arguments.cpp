@@ -145,7 +145,7 @@ private:
         if (arguments.empty() || flag_in(call, "func_variadic")) return false;
         if (is_builtin_name(name, "format"))
             return add_format(constant_text(arguments.front()), std::span{arguments}.subspan(1));
-        // Names of settings are case-insensitive.
+        // lower() can be treated like concat(), because names of settings are case-insensitive.
         return (is_builtin_name(name, "concat") || is_builtin_name(name, "lower")) &&
                std::ranges::all_of(arguments, [this](const auto& each) { return add(each); });
     }

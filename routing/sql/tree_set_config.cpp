@@ -42,7 +42,8 @@ void statement_reader::add_set_config(const tree_object& node)
     tree_array arguments;
     if (node["args"].get(arguments) == simdjson::SUCCESS && arguments.size() == 3) {
         const tree_element first = arguments.at(0).value_unsafe();
-        // Each call keeps a copy of the constants in FROM.
+        // Resolve FROM columns only for the first calls, because each call copies the constants in
+        // FROM.
         const bool reads_from = facts_.set_config_calls.size() <= calls_with_columns_max;
         call = {.name_parts = read_name_parts(first, reads_from ? query_ : nullptr),
                 .name = read_call_argument(first, {"text", "varchar"}),
@@ -57,7 +58,7 @@ void statement_reader::add_set_config(const tree_object& node)
 
 void statement_reader::classify_select(const tree_object& node)
 {
-    // Besides the targets and FROM there is no more than the two fields that every SELECT has.
+    // Accept only a select list and FROM, besides the two fields that every SelectStmt node has.
     const bool has_from = has(node, "fromClause");
     const std::size_t field_count = has_from ? 4 : 3;
     tree_array targets;

@@ -18,7 +18,8 @@ struct utility_row {
     name_mask names = all_names;  ///< The changed names, unless the statement narrows them.
 };
 
-/// Any other statement may run any code, and change what all databases share.
+/// The known DDL statements. One that is not listed may run any code, and change what all databases
+/// share.
 constexpr auto utility_rows = [] {
     using enum utility_kind;
     constexpr auto relations = ddl_scope::relations;
@@ -242,7 +243,8 @@ void statement_reader::finish_utility(std::string_view type, const tree_object& 
         mask = mask_of_granted(node);
     } else if (tree_element object; node["object"].get(object) == simdjson::SUCCESS) {
         mask = mask_of_altered(object);
-        if (type != "AlterOwnerStmt") mask |= dependent_objects;  // the name of an array type
+        // A type's array type changes with it.
+        if (type != "AlterOwnerStmt") mask |= dependent_objects;
     }
     if (has(node, "newname")) mask |= mask_of(text_in(node, "newname"));
     mask |= also_changed_;
@@ -263,11 +265,13 @@ void statement_reader::classify_utility(std::string_view type, const tree_object
     if (facts_.utility != utility_kind::unknown && text_in(node, "behavior") != "DROP_CASCADE") {
         facts_.changed_names =
             row->names & names_of_object(type == "DefineStmt" ? text_in(node, "kind") : object);
-        // A schema that is dropped is empty.
+        // Only a rename affects the objects in a schema: one that is dropped without CASCADE is
+        // empty.
         if (object == "OBJECT_SCHEMA" && type != "RenameStmt")
             facts_.changed_names = environment_objects;
     }
-    // These may concern built-in objects, whose versions are not in the keys of cached results.
+    // Widen the scope, so that the database's cached results are invalidated: these statements may
+    // concern built-in objects, whose versions are not in the cache keys.
     if ((type == "GrantStmt" && text_in(node, "targtype") != "ACL_TARGET_OBJECT") ||
         (type != "DropStmt" && !object.empty() && facts_.scope == ddl_scope::functions))
         facts_.scope = std::max(facts_.scope, ddl_scope::database);
