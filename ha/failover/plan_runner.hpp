@@ -46,8 +46,8 @@ public:
         /// synchronous commits.
         std::uint64_t safe_in_plan = 0;
         std::uint64_t safe_lsn = 0;  ///< The end of its WAL at that time.
-        bool was_sealed =
-            false;  ///< Since then no standby could confirm the old primary's commits.
+        /// Since then no standby could confirm the old primary's commits.
+        bool was_sealed = false;
         /// Why that finding was not a complete proof; empty if it was.
         std::string unproven{};
         /// The end of the old primary's last commit in a canceled switchover to this candidate. It
