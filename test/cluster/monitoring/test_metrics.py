@@ -18,7 +18,7 @@ ALERTS = DASHBOARD.with_name("prometheus-alerts.yml")
 
 
 @contextlib.contextmanager
-def scraped(gate: Gate):
+def prometheus_scraping(gate: Gate):
     """Starts a Prometheus that scrapes pgtorii every second, and yields a function that queries it."""
     directory, port = harness.make_directory(), harness.hold_port()
     (directory / "prometheus.yml").write_text(
@@ -45,8 +45,8 @@ def test_each_query_of_the_dashboard_gets_data():
     queries = [target["expr"] for panel in panels for target in panel["targets"]]
     assert len(queries) > 15
     with harness.Cluster(1) as cluster, Gate(cluster, pool_mode="transaction") as gate, gate.session() as conn:
-        with scraped(gate) as run_query:
-            def found(query: str) -> bool:
+        with prometheus_scraping(gate) as run_query:
+            def has_data(query: str) -> bool:
                 conn.one("SELECT 1")
                 for name, value in (("$instance", ".*"), ("$__rate_interval", "10s")):
                     query = query.replace(name, value)
@@ -55,7 +55,7 @@ def test_each_query_of_the_dashboard_gets_data():
                 except OSError:
                     return False  # Prometheus is still starting
             for query in queries:
-                harness.wait_until(lambda query=query: found(query), f"data for {query}")
+                harness.wait_until(lambda query=query: has_data(query), f"data for {query}")
 
 
 def test_prometheus_finds_nothing_wrong_with_the_names():
@@ -80,7 +80,7 @@ def test_the_pgpool2_format_has_the_metric_names_of_pgpool2_exporter():
 
 
 def test_metrics_count_queries_transactions_and_clients():
-    def value(text: str, name: str) -> float:
+    def metric_value(text: str, name: str) -> float:
         return float(re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)[1])
 
     with harness.Cluster(1) as cluster, Gate(cluster) as gate, gate.session() as conn, gate.session() as other:
@@ -92,16 +92,16 @@ def test_metrics_count_queries_transactions_and_clients():
         conn.run("CREATE TABLE t (i int)")
         # A client receives its result shortly before the query is counted.
         queries = 'pgtorii_queries_total{database="postgres"}'
-        harness.wait_until(lambda: value(rest.get("/metrics").text, queries) - value(before, queries) >= 7,
-                           "all queries are counted")
+        harness.wait_until(lambda: metric_value(rest.get("/metrics").text, queries)
+                           - metric_value(before, queries) >= 7, "all queries are counted")
         after = rest.get("/metrics").text
         for name, increase in ((queries, 7),
                                ('pgtorii_transactions_total{database="postgres"}', 5),
                                ('pgtorii_server_statements_total{server="0",kind="ddl"}', 1)):
-            assert value(after, name) - value(before, name) == increase, name
-        assert value(after, 'pgtorii_clients{state="idle_in_transaction"}') == 1
-        assert value(after, 'pgtorii_clients{state="idle"}') == 1
-        assert value(after, 'pgtorii_server_query_seconds_count{server="0",route="primary"}') >= 2
+            assert metric_value(after, name) - metric_value(before, name) == increase, name
+        assert metric_value(after, 'pgtorii_clients{state="idle_in_transaction"}') == 1
+        assert metric_value(after, 'pgtorii_clients{state="idle"}') == 1
+        assert metric_value(after, 'pgtorii_server_query_seconds_count{server="0",route="primary"}') >= 2
         conn.run("ROLLBACK")
         other.run("SELECT 1")
 
@@ -112,13 +112,13 @@ def test_series_exist_before_their_first_event():
         assert 'pgtorii_failovers_total{kind="failover",result="done"} 0\n' in rest.get("/metrics").text
         cluster.standbys[0].pause_replay()
 
-        def delay() -> float:
+        def replication_delay() -> float:
             cluster.primary.run("CREATE TABLE IF NOT EXISTS lagged (); INSERT INTO lagged DEFAULT VALUES")
             found = re.search(r'^pgpool2_pool_nodes_replication_delay{.*role="standby"} (.*)$',
                               rest.get("/metrics?format=pgpool2").text, re.MULTILINE)
             assert found, "a standby that is behind has no delay"
             return float(found[1])
-        harness.wait_until(delay, "the standby is behind")
+        harness.wait_until(replication_delay, "the standby is behind")
         text = rest.get("/metrics?format=pgpool2").text
         assert int(re.search(r"^pgpool2_scrapes_total (.*)$", text, re.MULTILINE)[1]) > 1
         assert "\npgpool2_last_scrape_error 0\n" in text and "\npgpool2_last_scrape_duration_seconds " in text
@@ -133,10 +133,11 @@ def test_the_alert_rules_fire_when_they_should():
 
 
 def test_the_alert_rules_use_metrics_that_exist():
-    wanted = set(re.findall(r"\bpgtorii_\w+", ALERTS.read_text())) - {"pgtorii_watchdog_quorum"}  # see test_watchdog
+    # The quorum metric needs a watchdog, so test_watchdog.py checks it.
+    wanted = set(re.findall(r"\bpgtorii_\w+", ALERTS.read_text())) - {"pgtorii_watchdog_quorum"}
     with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, gate.session():
         text = Web(gate).get("/metrics").text
         gate.reload(delay_threshold_by_time="1s")
-        Web(gate).post("/api/failover/pause")  # a problem
+        Web(gate).post("/api/failover/pause")  # pgtorii_problem exists only while there is a problem
         text += Web(gate).get("/metrics").text
     assert wanted <= set(re.findall(r"^pgtorii_\w+", text, re.MULTILINE))

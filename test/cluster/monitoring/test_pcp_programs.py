@@ -39,8 +39,8 @@ class Target:
     process: subprocess.Popen | None = None
     log: harness.LogFile | None = None  # set if the pooler replaces its PCP process after each change of a node
 
-    def settle(self, mark: int) -> None:
-        """Waits until a node change after `mark` is complete. An earlier command could lose its connection."""
+    def wait_for_node_change(self, mark: int) -> None:
+        """Waits for a new PCP process after log position `mark`. A command sent sooner could lose its connection."""
         if self.log:
             self.log.wait_for("fork a new PCP child", mark, alive=self.process)
 
@@ -58,7 +58,7 @@ def debians_pgpool(cluster, **settings):
 
 
 @contextlib.contextmanager
-def our_gate(cluster, **settings):
+def our_pgtorii(cluster, **settings):
     """Starts a pgtorii that uses the PCP version of Debian's programs."""
     version = "{}.{}".format(*Pgpool.version())
     with Gate(cluster, files={"pcp.conf": PCP_CONF}, pcp_client_version=version, num_init_children=4, max_pool=1,
@@ -66,8 +66,8 @@ def our_gate(cluster, **settings):
         yield Target(gate.pcp_port, gate.port, gate.directory, harness.hold_port(), gate.process)
 
 
-# Both sets of programs send all requests below to each of these servers.
-SERVERS = (debians_pgpool, our_gate)
+# Debian's PCP programs and pgtorii's send all requests below to each of these servers.
+POOLER_STARTERS = (debians_pgpool, our_pgtorii)
 
 
 # Programs ------------------------------------------------------------------------------------------------------------
@@ -80,11 +80,12 @@ class Output:
     code: int
 
 
-def call(command: list, typed: str = "", **environment) -> Output:
+def run_program(command: list, typed: str = "", **environment) -> Output:
     done = subprocess.run([str(word) for word in command], input=typed, capture_output=True, text=True,
                           env={**os.environ, **environment}, timeout=harness.WAIT_LIMIT)
     out = re.sub(r"\(\d+:\d\d before ", "(0:00 before ", done.stdout)  # masks the countdown to a process's exit
-    err = re.sub(" +\n", "\n", done.stderr.replace(f"{command[0]}:", f"{command[0].name}:"))  # getopt's name for it
+    # getopt's messages begin with the program's path, which differs between the two builds.
+    err = re.sub(" +\n", "\n", done.stderr.replace(f"{command[0]}:", f"{command[0].name}:"))
     return Output(out, err, done.returncode)
 
 
@@ -99,15 +100,16 @@ def run_pcp(programs: Path, target: Target, name: str, args: str = "") -> Output
         given.pop(0)
     else:
         given[:0] = ["-h", "127.0.0.1", "-p", target.port, "-U", USER, "-w"]
-    return call([programs / name, *given], PCPPASSFILE=str(passwords))
+    return run_program([programs / name, *given], PCPPASSFILE=str(passwords))
 
 
 def our_bin() -> Path:
+    """Returns the directory of pgtorii's builds of the PCP programs."""
     return Gate.program.parent
 
 
-def as_documented(theirs: Output) -> Output:
-    """Applies the difference PROG-EXIT: a program that fails exits with status 1."""
+def fix_exit_code(theirs: Output) -> Output:
+    """Sets the exit status of a failed program to 1, as pgtorii's programs do (PROG-EXIT in differences.py)."""
     has_failed = re.search(r"^(ERROR|FATAL|pcp_\w+: Invalid)", theirs.err, re.MULTILINE)
     return replace(theirs, code=1 if has_failed else theirs.code)
 
@@ -119,9 +121,9 @@ def diff(theirs: Output, own: Output) -> str:
 
 
 def check_same(target: Target, name: str, args: str) -> None:
-    """Compares the two programs. Some output contains elapsed seconds, so a mismatch is retried."""
+    """Compares Debian's build of a program with ours. Some output has elapsed seconds, so a mismatch is retried."""
     for _ in range(3):
-        theirs, own = as_documented(run_pcp(DEBIAN_BIN, target, name, args)), run_pcp(our_bin(), target, name, args)
+        theirs, own = fix_exit_code(run_pcp(DEBIAN_BIN, target, name, args)), run_pcp(our_bin(), target, name, args)
         if theirs == own:
             return
     raise AssertionError(f"{name} {args}:\n{diff(theirs, own)}")
@@ -149,9 +151,9 @@ REQUESTS = {
 
 
 def test_both_sets_of_programs_print_the_same_for_read_only_requests(cluster):
-    for start in SERVERS:
+    for start in POOLER_STARTERS:
         with start(cluster) as target, wire.Wire(target.client_port) as client:
-            client.log_in(user="postgres", database="postgres").query("SELECT 1")  # for pcp_proc_info
+            client.log_in(user="postgres", database="postgres").query("SELECT 1")  # a row for pcp_proc_info
             for name, cases in REQUESTS.items():
                 for args in cases:
                     check_same(target, name, args)
@@ -171,7 +173,7 @@ SERVER_SPECIFIC = ("pcp_proc_count", "pcp_proc_info", "pcp_pool_status")
 def test_pgtorii_and_pgpool_return_the_same_responses(cluster):
     checks = {"sr_check_period": 1, "health_check_period": 1, "health_check_user": "postgres",
               **{f"backend_application_name{number}": each.name for number, each in enumerate(cluster.servers)}}
-    with debians_pgpool(cluster, **checks) as theirs, our_gate(cluster, **checks) as own, \
+    with debians_pgpool(cluster, **checks) as theirs, our_pgtorii(cluster, **checks) as own, \
             wire.Wire(theirs.client_port) as one, wire.Wire(own.client_port) as other:
         for client in (one, other):  # a query changes the node status from "waiting" to "up"
             client.log_in(user="postgres", database="postgres")
@@ -196,32 +198,32 @@ def test_pgtorii_and_pgpool_return_the_same_responses(cluster):
 
 
 def test_both_sets_of_programs_print_the_same_for_commands(cluster):
-    """Each set of programs runs the same commands against its own server."""
+    """Debian's PCP programs and pgtorii's run the same commands, each against a newly started pooler."""
     def run_commands(programs: Path, target: Target) -> list[tuple]:
         output = []
 
-        def do(name: str, args: str = "", changes_node: bool = False) -> None:
+        def run_and_record(name: str, args: str = "", changes_node: bool = False) -> None:
             mark = target.log.mark() if target.log else 0
             output.append((name, args, run_pcp(programs, target, name, args)))
             if changes_node:
-                target.settle(mark)
-        # This comes first, because later on 4.3.5 may wait for clients that have disconnected.
-        do("pcp_detach_node", "--gracefully --node-id=1", changes_node=True)
-        do("pcp_detach_node", "1")
-        do("pcp_attach_node", "-n 1 -v", changes_node=True)
-        do("pcp_detach_node", "1", changes_node=True)
-        do("pcp_attach_node", "1 -d", changes_node=True)
-        do("pcp_reload_config")
-        do("pcp_reload_config", "-s cluster -v")
-        do("pcp_reload_config", "--scope=local -d")
-        do("pcp_promote_node", "1", changes_node=True)
-        do("pcp_stop_pgpool", "-m fast -s l")
+                target.wait_for_node_change(mark)
+        # The graceful detach comes first: later, Pgpool-II 4.3.5 may wait for clients that have disconnected.
+        run_and_record("pcp_detach_node", "--gracefully --node-id=1", changes_node=True)
+        run_and_record("pcp_detach_node", "1")
+        run_and_record("pcp_attach_node", "-n 1 -v", changes_node=True)
+        run_and_record("pcp_detach_node", "1", changes_node=True)
+        run_and_record("pcp_attach_node", "1 -d", changes_node=True)
+        run_and_record("pcp_reload_config")
+        run_and_record("pcp_reload_config", "-s cluster -v")
+        run_and_record("pcp_reload_config", "--scope=local -d")
+        run_and_record("pcp_promote_node", "1", changes_node=True)
+        run_and_record("pcp_stop_pgpool", "-m fast -s l")
         harness.wait_for_end(target.process)
         return output
 
-    for start in SERVERS:
+    for start in POOLER_STARTERS:
         with start(cluster) as target:
-            theirs = [(*request, as_documented(answer)) for *request, answer in run_commands(DEBIAN_BIN, target)]
+            theirs = [(*request, fix_exit_code(answer)) for *request, answer in run_commands(DEBIAN_BIN, target)]
         with start(cluster) as target:
             own = [tuple(each) for each in run_commands(our_bin(), target)]
         for expected, output in zip(theirs, own, strict=True):
@@ -231,16 +233,17 @@ def test_both_sets_of_programs_print_the_same_for_commands(cluster):
 def test_programs_prompt_for_a_password_that_is_in_no_file(cluster):
     with debians_pgpool(cluster) as target:
         count = [our_bin() / "pcp_node_count", "-h", "127.0.0.1", "-p", target.port, "-U", USER]
-        assert call(count, typed=f"{PASSWORD}\n", PCPPASSFILE="/nonexistent").out == "2\n"
-        assert "authentication failed" in call([*count, "-w"], typed=f"{PASSWORD}\n", PCPPASSFILE="/nonexistent").err
+        assert run_program(count, typed=f"{PASSWORD}\n", PCPPASSFILE="/nonexistent").out == "2\n"
+        assert "authentication failed" in run_program([*count, "-w"], typed=f"{PASSWORD}\n",
+                                                      PCPPASSFILE="/nonexistent").err
         known = str(target.directory / "pcppass")
-        assert call(count, typed="wrong\n", PCPPASSFILE=known).out == "2\n"
-        assert "authentication failed" in call([*count, "-W"], typed="wrong\n", PCPPASSFILE=known).err
+        assert run_program(count, typed="wrong\n", PCPPASSFILE=known).out == "2\n"
+        assert "authentication failed" in run_program([*count, "-W"], typed="wrong\n", PCPPASSFILE=known).err
 
 
 # Differences ---------------------------------------------------------------------------------------------------------
 
-# The name of the difference, the program, its arguments, and the text that only our program prints.
+# The ID in differences.py, the program, its arguments, and the text that only our program prints.
 DIFFERENCES = (
     ("PROG-NUMBER", "pcp_node_info", "x", 'Invalid node-id "x"'),
     ("PROG-NUMBER", "pcp_node_info", "1x", 'Invalid node-id "1x"'),
@@ -257,7 +260,7 @@ def test_programs_differ_where_the_page_says_so(cluster):
         for name, program, args, wanted in DIFFERENCES:
             theirs, own = run_pcp(DEBIAN_BIN, target, program, args), run_pcp(our_bin(), target, program, args)
             assert wanted in own.err and wanted not in theirs.err, (name, program, args, theirs, own)
-        # PROG-EXIT
+        # PROG-EXIT in differences.py: after an error, Debian's program exits with 0, and ours with 1.
         assert [run_pcp(each, target, "pcp_node_info", "7").code for each in (DEBIAN_BIN, our_bin())] == [0, 1]
     shown = {"PROG-EXIT", "PROG-MD5", *(each[0] for each in DIFFERENCES)}
     assert shown == differences.program_rows(), shown ^ differences.program_rows()
@@ -288,15 +291,16 @@ def test_pg_md5_and_pg_enc_print_and_write_alike():
                 conf.write_text("pool_passwd = 'pool_passwd'\n")  # pg_enc knows no other name
                 given = [directory / word if word in ("pairs", "key") and "-K" not in args else word
                          for word in re.split(r"[ =]", args)]
-                output.append((call([programs / name, "-f", conf, *given]),
+                output.append((run_program([programs / name, "-f", conf, *given]),
                                (conf.parent / "pool_passwd").read_text() if "-m" in args else ""))
             assert output[0] == output[1], f"{name} {args}\nPgpool-II: {output[0]}\npgtorii:   {output[1]}"
-    # PROG-MD5
+    # PROG-MD5 in differences.py: for invalid arguments, Debian's pg_md5 exits with 0, and ours with 1.
     for name, args, code in (("pg_md5", "--bogus", 0), ("pg_md5", "my secret", 0), ("pg_md5", "''", 0)):
-        assert [call([each / name, *shlex.split(args)]).code for each in (DEBIAN_BIN, our_bin())] == [code, 1], args
+        assert [run_program([each / name, *shlex.split(args)]).code for each in (DEBIAN_BIN, our_bin())] == [code, 1], \
+            args
 
 
-# Answers from a record -----------------------------------------------------------------------------------------------
+# Replies of a mock PCP server ----------------------------------------------------------------------------------------
 
 def packet(letter: str, *texts: str) -> bytes:
     body = b"".join(text.encode() + b"\0" for text in texts)
@@ -317,7 +321,7 @@ WATCHDOG_JSON = ('{"RemoteNodeCount":1,"MemberRemoteNodeCount":1,"NodesRequireFo
 
 
 @contextlib.contextmanager
-def recorded(*answers: bytes):
+def mock_pcp_server(*answers: bytes):
     """Yields a mock server that replies to each packet with the next of `answers`, and then disconnects."""
     def serve(listener: socket.socket) -> None:
         with contextlib.suppress(OSError):  # raised when the listener is shut down
@@ -334,7 +338,7 @@ def recorded(*answers: bytes):
 
 
 def test_a_watchdog_is_shown_alike():
-    with recorded(*LOGIN_REPLIES, packet("w", "CommandComplete", WATCHDOG_JSON)) as target:
+    with mock_pcp_server(*LOGIN_REPLIES, packet("w", "CommandComplete", WATCHDOG_JSON)) as target:
         for args in ("", "-v", "0 --verbose"):
             check_same(target, "pcp_watchdog_info", args)
 
@@ -343,6 +347,6 @@ def test_a_server_that_hangs_up_is_an_error():
     answers = (*LOGIN_REPLIES, packet("l", "CommandComplete", "2"))
     for count in range(len(answers)):
         for rest in (b"", answers[count][:3], answers[count][:-1]):
-            with recorded(*answers[:count], rest) as target:
+            with mock_pcp_server(*answers[:count], rest) as target:
                 output = run_pcp(our_bin(), target, "pcp_node_count")
                 assert output == Output("", "ERROR: unable to read data from socket.\n", 1), (count, rest, output)

@@ -11,11 +11,11 @@ from web import READER, Web
 POOL_OF_ONE = {"pool_mode": "transaction", "num_init_children": 1, **web.ACCESS}
 
 
-def sessions(rest: Web) -> dict[str, dict]:
+def sessions_by_name(rest: Web) -> dict[str, dict]:
     return {each["application_name"]: each for each in rest.get("/api/sessions?order=pool").json["sessions"]}
 
 
-def metric(text: str, name: str) -> float:
+def metric_value(text: str, name: str) -> float:
     return float(re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)[1])
 
 
@@ -28,7 +28,7 @@ def test_the_holder_is_found_logged_and_terminated():
         holder.query("INSERT INTO note VALUES (1)")
         waiter.send(wire.ask("SELECT count(*) FROM note"))
         found = gate.log.wait_for(r"WARNING:  connection pool is full: 1 client waiting .*\n.*DETAIL:  (.*)")
-        listed = sessions(rest)
+        listed = sessions_by_name(rest)
         assert list(listed) == ["holder", "waiter", "idler"]
         held, waiting, idle = listed.values()
         assert f"session {held['pid']} (user=postgres database=postgres application_name=holder" in found[1]
@@ -43,16 +43,18 @@ def test_the_holder_is_found_logged_and_terminated():
 
         pool = 'database="postgres",user="postgres"'
         text = Web(gate, READER).get("/metrics").text
-        assert metric(text, f"pgtorii_pool_waiting_clients{{{pool}}}") == 1
-        assert metric(text, f"pgtorii_pool_server_connections{{{pool}}}") >= 1
-        assert metric(text, f'pgtorii_pool_clients{{{pool},state="idle_in_transaction"}}') == 1
-        assert metric(text, f"pgtorii_pool_max_wait_seconds{{{pool}}}") == metric(text, "pgtorii_max_wait_seconds") >= 1
+        assert metric_value(text, f"pgtorii_pool_waiting_clients{{{pool}}}") == 1
+        assert metric_value(text, f"pgtorii_pool_server_connections{{{pool}}}") >= 1
+        assert metric_value(text, f'pgtorii_pool_clients{{{pool},state="idle_in_transaction"}}') == 1
+        assert metric_value(text, f"pgtorii_pool_max_wait_seconds{{{pool}}}") == \
+            metric_value(text, "pgtorii_max_wait_seconds") >= 1
         for login in (None, "Bearer guessed"):
             answer = Web(gate, login).get("/metrics")
             assert answer.status == 200 and "user=" not in answer.text and "pgtorii_max_wait_seconds" in answer.text
         gate.log.wait_for("REST: authentication failed")
 
-        harness.wait_until(lambda: sessions(rest)["waiter"]["state_seconds"] > 4, "the client has waited for 4 s")
+        harness.wait_until(lambda: sessions_by_name(rest)["waiter"]["state_seconds"] > 4,
+                           "the client has waited for 4 s")
         assert gate.log.since().count("connection pool is full") == 1
         path = f"/api/sessions/{held['pid']}/terminate"
         assert Web(gate, READER).post(path).status == 403 and Web(gate, None).post(path).status == 401
@@ -64,7 +66,7 @@ def test_the_holder_is_found_logged_and_terminated():
         harness.wait_until(lambda: rest.post(path).status == 404, "the session is gone")
         (counted,) = [each for each in rest.get("/api/queries").json["queries"] if "count" in each["query"]]
         assert counted["wait_seconds"] >= 4
-        assert metric(rest.get("/metrics").text, f"pgtorii_pool_wait_seconds_total{{{pool}}}") >= 1
+        assert metric_value(rest.get("/metrics").text, f"pgtorii_pool_wait_seconds_total{{{pool}}}") >= 1
 
 
 def test_running_and_waiting_statements_are_canceled():
@@ -75,8 +77,8 @@ def test_running_and_waiting_statements_are_canceled():
         sleeper.send(wire.query("SELECT pg_sleep(60)"))
         harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "the statement runs")
         waiter.send(wire.query("SELECT 1 + 1"))
-        harness.wait_until(lambda: sessions(rest)["waiter"]["waiting_for"] == "pool", "the other one waits")
-        listed = sessions(rest)
+        harness.wait_until(lambda: sessions_by_name(rest)["waiter"]["waiting_for"] == "pool", "the other one waits")
+        listed = sessions_by_name(rest)
         assert listed["sleeper"]["pin_reason"] == rest.get("/api/pins").json["pins"][0]["reason"]
         for name, client in (("waiter", waiter), ("sleeper", sleeper)):
             assert rest.post(f"/api/sessions/{listed[name]['pid']}/cancel").status == 200
@@ -96,8 +98,8 @@ def test_terminating_stops_a_write_on_the_server_even_if_its_client_is_gone():
                 harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "the INSERT runs")
                 if state == "leaving":
                     writer.abort()
-                harness.wait_until(lambda s=state: sessions(rest)[s]["state"] == s, f"it is {state}")
-                listed = sessions(rest)[state]
+                harness.wait_until(lambda s=state: sessions_by_name(rest)[s]["state"] == s, f"it is {state}")
+                listed = sessions_by_name(rest)[state]
                 assert "INSERT" in listed["statement" if state == "active" else "last_statement"]
                 assert rest.post(f"/api/sessions/{listed['pid']}/terminate").status == 200
                 if state == "active":
@@ -117,8 +119,8 @@ def test_logins_that_wait_are_counted_and_add_no_labels():
             found = gate.log.wait_for(r"connection pool is full: 1 client waiting .*\n.*DETAIL:  (.*)")
             assert "user=ann" in found[1] and "pinned: pgtorii does not know the password" in found[1]
             text = Web(gate).get("/metrics").text
-            assert metric(text, "pgtorii_waiting_clients") == 1 and "made_up" not in text
-            assert metric(text, 'pgtorii_pool_waiting_clients{database="",user=""}') == 1
+            assert metric_value(text, "pgtorii_waiting_clients") == 1 and "made_up" not in text
+            assert metric_value(text, 'pgtorii_pool_waiting_clients{database="",user=""}') == 1
 
 
 def test_a_pipeline_shows_its_unanswered_statements_and_its_open_transaction():
@@ -133,7 +135,7 @@ def test_a_pipeline_shows_its_unanswered_statements_and_its_open_transaction():
         blocked.send(begin, update, insert, wire.SYNC)
         harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "the UPDATE waits")
         listed = [(name, each["state"], each["statement"], each["last_statement"])
-                  for name, each in sessions(rest).items()]
+                  for name, each in sessions_by_name(rest).items()]
         assert listed == [("holder", "idle in transaction", "", statements[1]),
                           ("blocked", "active", "; ".join(statements[1:]), "")], listed
         assert not holder.ask(wire.SYNC).error and not blocked.answer().error
@@ -146,12 +148,12 @@ def test_a_full_pool_is_reported_although_no_client_waits_for_long():
         rest = Web(gate)
         holder.query("BEGIN; SELECT 1")
         waiter.send(wire.query("SELECT 1"))
-        harness.wait_until(lambda: sessions(rest)["waiter"]["waiting_for"] == "pool", "the queue is full")
+        harness.wait_until(lambda: sessions_by_name(rest)["waiter"]["waiting_for"] == "pool", "the queue is full")
         assert refused.query("SELECT 1").error["C"] == "53300"
         holder.query("SELECT pg_sleep(0.15)")
-        rest.post(f"/api/sessions/{sessions(rest)['waiter']['pid']}/cancel")
+        rest.post(f"/api/sessions/{sessions_by_name(rest)['waiter']['pid']}/cancel")
         assert waiter.answer().error["C"] == "57014"
         assert "application_name=holder" in gate.log.wait_for(r"connection pool is full: .*\n.*DETAIL:  (.*)")[1]
         gate.reload(query_wait_timeout=1)
         assert waiter.query("SELECT 1").error["C"] == "53300"
-        assert metric(Web(gate, None).get("/metrics").text, "pgtorii_failed_checkouts_total") == 3
+        assert metric_value(Web(gate, None).get("/metrics").text, "pgtorii_failed_checkouts_total") == 3

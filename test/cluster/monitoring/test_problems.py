@@ -35,26 +35,26 @@ def prepare(cluster):
     for server in cluster.servers:
         server.write_hba("host all pgtorii,app 127.0.0.1/32 scram-sha-256",
                          "host replication repl 127.0.0.1/32 scram-sha-256")
-    reconnect(cluster, cluster.standbys[0], "user=repl password=stream application_name=standby1")
+    restart_streaming(cluster, cluster.standbys[0], "user=repl password=stream application_name=standby1")
 
 
-def reconnect(cluster, standby: harness.Server, options: str = "user=postgres") -> None:
+def restart_streaming(cluster, standby: harness.Server, options: str = "user=postgres") -> None:
     old = standby.one("SELECT coalesce(max(pid), 0) FROM pg_stat_wal_receiver")
     standby.set("primary_conninfo", f"host=127.0.0.1 port={cluster.primary.port} {options}")
     streams = f"SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming' AND pid <> {old}"
     harness.wait_until(lambda: standby.one(streams), "the standby streams again")
 
 
-def listed(rest: Web) -> dict[tuple, dict]:
+def current_problems(rest: Web) -> dict[tuple, dict]:
     return {(each["code"], each["node"]): each for each in rest.get("/api/problems").json["problems"]}
 
 
-def expect(rest: Web, *wanted: tuple) -> dict[tuple, dict]:
-    """Waits until exactly these codes and nodes are listed."""
+def wait_for_problems(rest: Web, *wanted: tuple) -> dict[tuple, dict]:
+    """Waits until /api/problems lists exactly these (problem code, node ID) pairs."""
     seen = [{}]
 
     def matches() -> bool:
-        seen[0] = listed(rest)
+        seen[0] = current_problems(rest)
         return set(seen[0]) == set(wanted)
     try:
         harness.wait_until(matches, f"the problems are {wanted}")
@@ -65,7 +65,7 @@ def expect(rest: Web, *wanted: tuple) -> dict[tuple, dict]:
 
 
 @contextlib.contextmanager
-def changed(cluster, do: str, undo: str):
+def temporary_change(cluster, do: str, undo: str):
     cluster.run(do)
     try:
         yield
@@ -73,7 +73,7 @@ def changed(cluster, do: str, undo: str):
         cluster.run(undo)
 
 
-def with_scram(cluster, passwords: str = "") -> Gate:
+def proxy_with_scram(cluster, passwords: str = "") -> Gate:
     files = {"pcp.conf": pcp.CONF, "pool_hba.conf": "host all all all scram-sha-256\n", "pool_passwd": passwords}
     return Gate(cluster, files=files, enable_pool_hba="on", **MONITOR_ROLE)
 
@@ -85,7 +85,8 @@ def can_log_in(gate: Gate) -> bool:
         return False
 
 
-def check(gate: Gate) -> str:
+def check_report(gate: Gate) -> str:
+    """Returns the output of `pgtorii check`."""
     return subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True, text=True,
                           timeout=harness.WAIT_LIMIT, check=False).stdout
 
@@ -97,26 +98,26 @@ def test_each_breakage_is_on_the_page_in_status_and_in_an_alert(cluster):
         rest = Web(gate)
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
-        expect(rest)
+        wait_for_problems(rest)
         for breakage in (breakages.rejected_auth_user(primary), breakages.rejected_standby(primary, standby),
                          breakages.lost_watchdog_node(trio.others(gate)[0]), breakages.inactive_slot(primary)):
             with breakage as (code, node):
                 harness.wait_until(lambda: code in breakages.codes_on_page(page), f"the page shows {code}")
-                problem = listed(rest)[code, node]
+                problem = current_problems(rest)[code, node]
                 shown = breakages.status(gate).stdout
                 assert problem["message"] in shown and problem["hint"] in shown, shown
                 breakages.assert_alert(rest.get("/metrics").text, code)
                 assert rest.get("/api/overview").json["degraded"]
                 # `pgtorii check` tries identical credentials only once, as sr_check_user.
-                assert problem["hint"].replace("auth_password", "sr_check_password") in check(gate)
-            expect(rest)
+                assert problem["hint"].replace("auth_password", "sr_check_password") in check_report(gate)
+            wait_for_problems(rest)
             harness.wait_until(lambda: not breakages.codes_on_page(page), "the page shows no problem")
             assert json.loads(breakages.status(gate, "--json").stdout)["problems"] == []
             breakages.assert_alert(rest.get("/metrics").text, None)
             assert not rest.get("/api/overview").json["degraded"]
         for other in trio.others(gate):
             harness.kill_tree(other.process)
-        expect(rest, ("watchdog_node_lost", None), ("no_quorum", None), ("no_primary", None))
+        wait_for_problems(rest, ("watchdog_node_lost", None), ("no_quorum", None), ("no_primary", None))
 
 
 def test_a_problem_is_listed_after_one_check_and_logged_once(cluster):
@@ -130,34 +131,35 @@ def test_a_problem_is_listed_after_one_check_and_logged_once(cluster):
         rest = Web(gate)
         with breakages.inactive_slot(standby, "one") as key, breakages.inactive_slot(standby, "two"):
             wait_for_a_whole_check()
-            assert set(listed(rest)) == {key}
+            assert set(current_problems(rest)) == {key}
             assert rest.get("/metrics").text.count("\npgtorii_problem{") == 1
         gate.log.wait_for(r"LOG:  problem inactive_slot on node 1 \(one\) is resolved")
-        expect(rest)
+        wait_for_problems(rest)
         log = gate.log.since()
         assert log.count("WARNING:  problem") == log.count("is resolved") == 2, log
 
 
 def test_readyz_fails_only_while_no_client_can_log_in(cluster):
-    with with_scram(cluster) as gate, with_scram(cluster, "app:TEXTapp\n") as stored, with_scram(cluster) as busy:
+    with proxy_with_scram(cluster) as gate, proxy_with_scram(cluster, "app:TEXTapp\n") as stored, \
+            proxy_with_scram(cluster) as busy:
         rest = Web(gate)
-        assert can_log_in(busy)  # its lookup connection stays open
+        assert can_log_in(busy)  # opens the connection for auth_query, which outlives the password change
         with breakages.rejected_auth_user(cluster.primary):
             harness.wait_until(lambda: rest.get("/readyz").text == "clients cannot log in\n", "/readyz fails")
             for each, is_ready in ((busy, True), (stored, True), (gate, False)):
-                problem = expect(Web(each), *LOGIN_PROBLEMS)["auth_user_login_failed", 0]
+                problem = wait_for_problems(Web(each), *LOGIN_PROBLEMS)["auth_user_login_failed", 0]
                 assert "password authentication failed" in problem["detail"] and "auth_password" in problem["hint"]
                 assert (Web(each).get("/readyz").status == 200) == can_log_in(each) == is_ready
             assert rest.get("/api/servers").json["servers"][1]["delay_bytes"] is None
             gate.reload(sr_check_password="changed", health_check_password="changed", auth_password="changed")
-            expect(rest)
+            wait_for_problems(rest)
             assert rest.get("/readyz").status == 200 and can_log_in(gate)
     cluster.wait_for_replay()
 
 
 def test_faults_of_the_pgtorii_role_are_listed(cluster):
     query = {("auth_query_failed", 0)}
-    with with_scram(cluster) as gate:
+    with proxy_with_scram(cluster) as gate:
         rest = Web(gate)
         for do, undo, wanted, words, status in (
                 ("ALTER ROLE pgtorii NOLOGIN", "ALTER ROLE pgtorii LOGIN", LOGIN_PROBLEMS, "not permitted to log in",
@@ -171,10 +173,10 @@ def test_faults_of_the_pgtorii_role_are_listed(cluster):
                  "does not exist", 503),
                 ("REVOKE pg_monitor FROM pgtorii", "GRANT pg_monitor TO pgtorii", {("missing_privilege", 0)},
                  "GRANT pg_monitor", 200)):
-            with changed(cluster, do, undo):
-                assert all(words in each["detail"] + each["hint"] for each in expect(rest, *wanted).values())
+            with temporary_change(cluster, do, undo):
+                assert all(words in each["detail"] + each["hint"] for each in wait_for_problems(rest, *wanted).values())
                 harness.wait_until(lambda: rest.get("/readyz").status == status, f"/readyz returns {status}")
-        expect(rest)
+        wait_for_problems(rest)
 
 
 def test_faults_of_replication_and_failover_are_listed():
@@ -186,17 +188,17 @@ def test_faults_of_replication_and_failover_are_listed():
         primary.run("CREATE TABLE filler AS SELECT generate_series(1, 10000)")
         primary.set("synchronous_standby_names", "absent")
         rest.post("/api/failover/pause")
-        expect(rest, ("replay_paused", 1), ("replication_lag", 1), ("failover_paused", None),
-               ("synchronous_standby_missing", None))
+        wait_for_problems(rest, ("replay_paused", 1), ("replication_lag", 1), ("failover_paused", None),
+                          ("synchronous_standby_missing", None))
         standby.run("SELECT pg_wal_replay_resume()")
         primary.set("synchronous_standby_names", "")
         rest.post("/api/failover/resume")
         rest.post("/api/servers/1/detach")
-        expect(rest, ("node_detached", 1), ("no_failover_candidate", None))
+        wait_for_problems(rest, ("node_detached", 1), ("no_failover_candidate", None))
         rest.post("/api/servers/1/attach")
-        expect(rest)
+        wait_for_problems(rest)
         primary.stop()
-        expect(rest, ("node_down", 0), ("no_primary", None), ("failover_blocked", None))
+        wait_for_problems(rest, ("node_down", 0), ("no_primary", None), ("failover_blocked", None))
 
 
 def test_faults_of_the_configuration_are_listed(cluster):
@@ -204,23 +206,24 @@ def test_faults_of_the_configuration_are_listed(cluster):
     old, new = authority.issue("old", expired=True), authority.issue("new")
     with Gate(cluster, **web.ACCESS, ssl="on", ssl_cert=old.certificate, ssl_key=old.key) as gate:
         rest = Web(gate)
-        assert expect(rest, ("certificate_expired", None))["certificate_expired", None]["detail"] in check(gate)
+        assert wait_for_problems(
+            rest, ("certificate_expired", None))["certificate_expired", None]["detail"] in check_report(gate)
         gate.reload(ssl_cert=new.certificate, ssl_key=new.key)
-        expect(rest)
+        wait_for_problems(rest)
         for name, value, code in (("pool_mode", "transation", "reload_rejected"),
                                   ("worker_threads", 7, "restart_required")):
             gate.write_conf(**{name: value})
             rest.post("/api/reload")
-            assert name in expect(rest, (code, None))[code, None]["detail"]
+            assert name in wait_for_problems(rest, (code, None))[code, None]["detail"]
             gate.reload(**{name: None})
-            expect(rest)
+            wait_for_problems(rest)
 
 
 def test_replication_state_is_shown_for_standbys_with_default_names():
     unnamed = {f"backend_application_name{node}": None for node in range(3)}
     with harness.Cluster(2) as cluster:
         for standby in cluster.standbys:
-            reconnect(cluster, standby)
+            restart_streaming(cluster, standby)
         with Gate(cluster, **web.ACCESS, **unnamed) as gate:
             cluster.standbys[1].set("primary_conninfo", "")
             harness.wait_until(lambda: [each["replication_state"] for each in gate.nodes()] == ["", "streaming", ""],
@@ -241,32 +244,33 @@ def test_the_former_primary_is_listed_as_a_problem_until_it_rejoins():
         rest = Web(gate)
         with breakages.inactive_slot(old) as slot:
             assert rest.post("/api/servers/1/promote").status == 200
-            report = check(gate)
+            report = check_report(gate)
             assert "Stop PostgreSQL on node 0, and run pgtorii rejoin" in report and "split brain" not in report, report
             assert 'slot "forgotten" retains WAL' in report, report
-            expect(rest, slot, ("former_primary", 0), ("no_failover_candidate", None))
+            wait_for_problems(rest, slot, ("former_primary", 0), ("no_failover_candidate", None))
         old.stop()
-        found = expect(rest, ("node_down", 0), ("no_failover_candidate", None))
+        found = wait_for_problems(rest, ("node_down", 0), ("no_failover_candidate", None))
         assert "pgtorii rejoin" in found["node_down", 0]["hint"]
 
-        def shown() -> list:
+        def first_node_state() -> list:
             return [rest.get("/api/servers").json["servers"][0][key] for key in ("reason", "role", "delay_bytes")]
-        harness.wait_until(lambda: shown() == ["unreachable", "unknown", None], "node 0 is shown as unreachable")
+        harness.wait_until(lambda: first_node_state() == ["unreachable", "unknown", None],
+                           "node 0 is shown as unreachable")
         old.rejoin(new)
-        expect(rest)
+        wait_for_problems(rest)
 
 
 def test_a_read_only_primary_and_rules_that_reject_all_clients_are_listed(cluster):
-    with with_scram(cluster) as gate:
+    with proxy_with_scram(cluster) as gate:
         rest = Web(gate)
         cluster.primary.set("default_transaction_read_only", "on")
         try:
-            expect(rest, ("primary_read_only", 0))
+            wait_for_problems(rest, ("primary_read_only", 0))
         finally:
             cluster.primary.set("default_transaction_read_only", "off")
         gate.write_files({"pool_hba.conf": "host all app all reject\n"})
         gate.reload()
-        expect(rest, ("all_clients_rejected", None))
+        wait_for_problems(rest, ("all_clients_rejected", None))
         assert rest.get("/readyz").status == 503
 
 
@@ -276,8 +280,8 @@ def test_a_typo_in_the_configuration_of_a_standby_is_listed(cluster):
     with Gate(cluster, files={"pcp.conf": pcp.CONF}, auto_promote="on") as gate:
         file.write_text(text + "work_mme = 1\n")
         try:
-            (problem,) = expect(Web(gate), ("server_configuration_invalid", 1)).values()
+            (problem,) = wait_for_problems(Web(gate), ("server_configuration_invalid", 1)).values()
             assert "postgresql.conf" in problem["detail"], problem
         finally:
             file.write_text(text)
-        expect(Web(gate))
+        wait_for_problems(Web(gate))

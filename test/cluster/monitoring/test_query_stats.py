@@ -18,26 +18,28 @@ TEST_LIMIT = max(180, DISTINCT_COUNT // 1000)  # seconds
 TABLE = "CREATE TABLE item AS SELECT n AS id, 0 AS stock FROM generate_series(1, 50) n"
 
 
-def stats(session: harness.Session) -> list[dict]:
+def query_stats(session: harness.Session) -> list[dict]:
     with session.connection.cursor() as cursor:
         cursor.execute("SHOW POOL_QUERIES")
         names = [column.name for column in cursor.description]
         return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
 
-def row_of(session: harness.Session, query: str) -> dict:
-    rows = stats(session)
+def stats_for(session: harness.Session, query: str) -> dict:
+    rows = query_stats(session)
     found = [row for row in rows if row["query"] == query]
     assert len(found) == 1, (query, [row["query"] for row in rows])
     return found[0]
 
 
-def run(sql: str, *values: str) -> bytes:
+def unsynced(sql: str, *values: str) -> bytes:
+    """Returns Parse, Bind and Execute for `sql`, without a Sync."""
     return wire.parse(sql) + wire.bind(*values) + wire.execute()
 
 
 @contextlib.contextmanager
-def cluster_with_oracle():
+def cluster_with_extension():
+    """Yields a cluster with pg_stat_statements on each server."""
     with harness.Cluster(2) as cluster:
         for server in cluster.servers:
             server.run("ALTER SYSTEM SET shared_preload_libraries = 'pg_stat_statements'")
@@ -59,20 +61,21 @@ def send_random_request(client: wire.Wire, rng: random.Random) -> None:
         wire.bind(high, statement="named") + wire.execute() + wire.SYNC,
         wire.query(f"EXECUTE by_sql({high})"),
         wire.query(f"{select.format(low, high)}; {update.format(high)}"),
-        run(select.format("$1", "$2"), low, high) + run(update.format("$1"), high) + wire.SYNC,
-        run("BEGIN") + run("SELECT id AS k_lock FROM item WHERE id = $1 FOR UPDATE", high) + run("COMMIT") + wire.SYNC,
+        unsynced(select.format("$1", "$2"), low, high) + unsynced(update.format("$1"), high) + wire.SYNC,
+        unsynced("BEGIN") + unsynced("SELECT id AS k_lock FROM item WHERE id = $1 FOR UPDATE", high)
+        + unsynced("COMMIT") + wire.SYNC,
         wire.query(f"SELECT 10 / ({low} - 3) AS k_error"),
-        run("SELECT 10 / ($1 - 3) AS k_error", low) + run(select.format("$1", "$2"), low, high) + wire.SYNC,
+        unsynced("SELECT 10 / ($1 - 3) AS k_error", low) + unsynced(select.format("$1", "$2"), low, high) + wire.SYNC,
         wire.query(f"SELECT g AS k_constant FROM generate_series(1, {low}) g"),
     ]
     error = client.ask(rng.choice(requests)).error
     assert not error or error["C"] == "22012", error
 
 
-def check_against_oracle(**settings) -> None:
-    with cluster_with_oracle() as cluster, Gate(cluster, weights=(1, 1, 1), statement_level_load_balance="on",
-                                                worker_threads=3, **web.ACCESS, **settings) as gate:
-        def client(seed: int) -> None:
+def compare_with_pg_stat_statements(**settings) -> None:
+    with cluster_with_extension() as cluster, Gate(cluster, weights=(1, 1, 1), statement_level_load_balance="on",
+                                                   worker_threads=3, **web.ACCESS, **settings) as gate:
+        def run_client(seed: int) -> None:
             rng = random.Random(seed)
             with gate.wire() as conn:
                 named = wire.parse("SELECT stock AS k_named FROM item WHERE id < $1", "named")
@@ -80,7 +83,7 @@ def check_against_oracle(**settings) -> None:
                 assert not conn.query("PREPARE by_sql(int) AS SELECT id, stock AS k_sql FROM item WHERE id <= $1").error
                 for _ in range(250):
                     send_random_request(conn, rng)
-        harness.run_in_parallel(*(lambda seed=seed: client(seed) for seed in range(4)))
+        harness.run_in_parallel(*(lambda seed=seed: run_client(seed) for seed in range(4)))
 
         on_servers = collections.defaultdict(collections.Counter)
         for server in cluster.servers:
@@ -107,15 +110,15 @@ def check_against_oracle(**settings) -> None:
 
 
 def test_calls_and_rows_agree_with_pg_stat_statements():
-    check_against_oracle()
+    compare_with_pg_stat_statements()
 
 
 def test_calls_and_rows_agree_in_transaction_pooling_with_resolve_commits():
-    check_against_oracle(pool_mode="transaction", resolve_commits="on")
+    compare_with_pg_stat_statements(pool_mode="transaction", resolve_commits="on")
 
 
 def test_calls_and_rows_agree_with_the_query_cache_enabled():
-    check_against_oracle(pool_mode="transaction", memory_cache_enabled="on")
+    compare_with_pg_stat_statements(pool_mode="transaction", memory_cache_enabled="on")
 
 
 def test_cache_hits_count_their_rows():
@@ -125,7 +128,7 @@ def test_cache_hits_count_their_rows():
         for _ in range(20):
             assert len(conn.rows("SELECT id FROM item WHERE id <= 12")) == 12
         sent = len(cluster.primary.statements(mark, "id <= 12"))
-        row = row_of(conn, "SELECT id FROM item WHERE id <= $1")
+        row = stats_for(conn, "SELECT id FROM item WHERE id <= $1")
         assert sent < 20 and (row["calls"], row["rows"], row["cache_pct"]) == (20, 240, (20 - sent) * 5), row
 
 
@@ -139,29 +142,29 @@ def test_fetches_errors_and_retries_count_once():
         for _ in range(2):
             assert conn.ask(wire.execute("p", 20), wire.SYNC).rows
         conn.query("COMMIT")
-        row = row_of(admin, "SELECT * FROM item")
+        row = stats_for(admin, "SELECT * FROM item")
         assert (row["calls"], row["rows"]) == (1, 50) and row["p99_ms"] == row["max_ms"] == row["total_ms"], row
-        assert row_of(admin, "BEGIN")["calls"] == row_of(admin, "COMMIT")["calls"] == 1
+        assert stats_for(admin, "BEGIN")["calls"] == stats_for(admin, "COMMIT")["calls"] == 1
 
         assert conn.ask(wire.parse("SELECT missing FROM item", "s"), wire.SYNC).error
         assert conn.ask(wire.ask("SELECT missing FROM item")).error
         assert conn.query("SELECT missing FROM item; DELETE FROM item").error
-        row = row_of(admin, "SELECT missing FROM item")
+        row = stats_for(admin, "SELECT missing FROM item")
         assert (row["calls"], row["errors"]) == (0, 3), row
-        assert not any("DELETE" in each["query"] for each in stats(admin))
+        assert not any("DELETE" in each["query"] for each in query_stats(admin))
 
         assert conn.query("SELECT bump()").one == "1"
-        row = row_of(admin, "SELECT bump()")
+        row = stats_for(admin, "SELECT bump()")
         assert (row["calls"], row["errors"], row["primary_pct"]) == (1, 0, 100), row
         assert row["primary_reason"] == "remembered_write"
 
 
 def test_a_slow_statement_is_not_charged_to_the_begin_before_it():
     with harness.Cluster(0) as cluster, Gate(cluster) as gate, gate.session() as admin, gate.wire() as conn:
-        conn.ask(run("BEGIN"), run("SELECT pg_sleep(0.2), repeat('x', 100000)"), wire.SYNC)
-        first = stats(admin)[0]
+        conn.ask(unsynced("BEGIN"), unsynced("SELECT pg_sleep(0.2), repeat('x', 100000)"), wire.SYNC)
+        first = query_stats(admin)[0]
         assert "pg_sleep" in first["query"] and first["total_ms"] >= 200 and first["p99_ms"] == first["max_ms"], first
-        assert row_of(admin, "BEGIN")["total_ms"] == 0
+        assert stats_for(admin, "BEGIN")["total_ms"] == 0
 
 
 def test_a_parse_that_waits_for_a_lock_is_timed_and_logged():
@@ -177,7 +180,7 @@ def test_a_parse_that_waits_for_a_lock_is_timed_and_logged():
             locker.run("SELECT pg_sleep(0.2); COMMIT")
             conn.answer(until)
             assert not conn.ask(wire.bind("1", statement=name), wire.execute(), wire.SYNC).error
-            row = row_of(admin, update)
+            row = stats_for(admin, update)
             assert (row["calls"], row["rows"]) == (1, 50) and row["total_ms"] >= row["max_ms"] >= 200, row
             gate.log.wait_for(rf"duration: [\d.]+ ms  parse {name}: UPDATE item")
 
@@ -187,8 +190,8 @@ def test_each_statement_of_a_pipeline_has_its_own_reason():
         cluster.run(TABLE)
         reasons = {"SELECT id FROM item FOR SHARE": "row_lock", "SELECT stock FROM item": "multi_statement",
                    "UPDATE item SET stock = id": "statement_kind", "SELECT count(*) FROM pg_class": "system_catalog"}
-        assert not conn.ask(*(run(sql) for sql in reasons), wire.SYNC).error
-        assert {row["query"]: row["primary_reason"] for row in stats(admin)} == reasons
+        assert not conn.ask(*(unsynced(sql) for sql in reasons), wire.SYNC).error
+        assert {row["query"]: row["primary_reason"] for row in query_stats(admin)} == reasons
 
 
 def test_a_statement_that_its_client_abandons_is_an_error():
@@ -196,24 +199,25 @@ def test_a_statement_that_its_client_abandons_is_an_error():
         conn.send(wire.query("SELECT pg_sleep(60)"))
         harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "the statement runs")
         conn.abort()
-        harness.wait_until(lambda: stats(admin), "the statement is counted")
-        row = row_of(admin, "SELECT pg_sleep($1)")
+        harness.wait_until(lambda: query_stats(admin), "the statement is counted")
+        row = stats_for(admin, "SELECT pg_sleep($1)")
         assert (row["calls"], row["errors"]) == (0, 1) and row["total_ms"] > 0, row
 
 
 def test_an_abandoned_request_charges_its_time_to_the_statements_that_can_be_slow():
     sleep = "SELECT pg_sleep(60)"
     with harness.Cluster(0) as cluster, Gate(cluster) as gate, gate.session() as admin:
-        for count, request in enumerate((run("BEGIN") + run(sleep) + wire.SYNC, wire.query(f"BEGIN; {sleep}")), 1):
+        for count, request in enumerate((unsynced("BEGIN") + unsynced(sleep) + wire.SYNC,
+                                         wire.query(f"BEGIN; {sleep}")), 1):
             with gate.wire(application_name=f"gone{count}") as conn:
                 conn.send(request)
                 sleeper = f"wait_event = 'PgSleep' AND application_name = 'gone{count}'"
                 harness.wait_until(lambda where=sleeper: cluster.primary.count_backends(where), "the statement runs")
                 conn.abort()
-            harness.wait_until(lambda n=count: any(each["errors"] == n for each in stats(admin)), "it is counted")
-            row = row_of(admin, "SELECT pg_sleep($1)")
+            harness.wait_until(lambda n=count: any(each["errors"] == n for each in query_stats(admin)), "it is counted")
+            row = stats_for(admin, "SELECT pg_sleep($1)")
             assert (row["calls"], row["errors"]) == (0, count) and row["total_ms"] > 0, row
-            assert row_of(admin, "BEGIN")["total_ms"] == 0
+            assert stats_for(admin, "BEGIN")["total_ms"] == 0
 
 
 def test_the_implicit_commit_counts_for_its_statement():
@@ -227,7 +231,7 @@ def test_the_implicit_commit_counts_for_its_statement():
                     gate.session() as admin, gate.wire(application_name="writer") as conn:
                 assert not conn.query("INSERT INTO late VALUES (0.2)").error
                 assert not conn.ask(wire.ask(insert, "0.2")).error
-                assert row_of(admin, insert)["total_ms"] >= 400
+                assert stats_for(admin, insert)["total_ms"] >= 400
                 gate.log.wait_for(r"duration: [\d.]+ ms  statement: INSERT")
                 gate.log.wait_for(r"duration: [\d.]+ ms  execute <unnamed>: INSERT")
 
@@ -237,15 +241,15 @@ def test_the_implicit_commit_counts_for_its_statement():
                         for each in Web(gate).get("/api/sessions").json["sessions"]}
                 Web(gate).post(f"/api/sessions/{pids['writer']}/terminate")
                 harness.wait_until(lambda: not cluster.primary.count_backends("wait_event = 'PgSleep'"), "it stops")
-                harness.wait_until(lambda: row_of(admin, insert)["errors"] == 1, "the INSERT counts as an error")
-                assert row_of(admin, insert)["calls"] == 2
+                harness.wait_until(lambda: stats_for(admin, insert)["errors"] == 1, "the INSERT counts as an error")
+                assert stats_for(admin, insert)["calls"] == 2
 
 
 def test_a_large_parameter_does_not_split_an_execution():
     with harness.Cluster(0) as cluster, Gate(cluster, log_min_duration_statement=200) as gate, \
             gate.session() as admin, gate.wire() as conn:
         assert not conn.ask(wire.ask("SELECT length($1), pg_sleep(0.2)", "x" * 70_000)).error
-        row = row_of(admin, "SELECT length($1), pg_sleep($2)")
+        row = stats_for(admin, "SELECT length($1), pg_sleep($2)")
         assert row["calls"] == 1 and row["p99_ms"] >= 200, row
         gate.log.wait_for(r"duration: [\d.]+ ms  execute <unnamed>: SELECT length")
 
@@ -261,11 +265,11 @@ def test_users_see_their_own_statements_and_no_literals():
             ann.run("DO $$ BEGIN PERFORM 'hush'; END $$")
             ann.run("SET app.token = hush")
             ann.fails("42601", "SELECT 'O'Brien hush'")
-            assert [(row["username"], row["query"]) for row in stats(bob)] == [("bob", "SELECT $1 AS of_bob")]
-            assert {row["query"] for row in stats(ann)} == {
+            assert [(row["username"], row["query"]) for row in query_stats(bob)] == [("bob", "SELECT $1 AS of_bob")]
+            assert {row["query"] for row in query_stats(ann)} == {
                 "SELECT $1 AS of_ann", "ALTER ROLE ann PASSWORD $1", "DO $1", "SET app.token = $1",
                 "<unparsed statement>"}
-            assert stats(admin) == stats(boss) and len(stats(admin)) == 6
+            assert query_stats(admin) == query_stats(boss) and len(query_stats(admin)) == 6
             assert Web(gate, None).get("/api/queries").status == 401
             text = Web(gate, READER).get("/api/queries").text
             assert "of_bob" in text and "hush" not in text
@@ -273,19 +277,19 @@ def test_users_see_their_own_statements_and_no_literals():
             ann.fails("42501", "PGPOOL RESET POOL_QUERIES")
             ann.fails("42501", "PGPOOL SET log_min_duration_statement TO -1")
             assert Web(gate, READER).post("/api/queries/reset").status == 403
-            assert len(stats(admin)) == 6
-            assert boss.run("PGPOOL RESET POOL_QUERIES") == "RESET" and not stats(admin)
+            assert len(query_stats(admin)) == 6
+            assert boss.run("PGPOOL RESET POOL_QUERIES") == "RESET" and not query_stats(admin)
             ann.one("SELECT 1")
             assert Web(gate).get("/api/queries?order=p99&limit=0").json["total"] == 1
             assert Web(gate).get("/api/queries?order=name").status == 400
-            assert Web(gate).post("/api/queries/reset").status == 200 and not stats(admin)
+            assert Web(gate).post("/api/queries/reset").status == 200 and not query_stats(admin)
 
             gate.reload(query_stats_size=0)
             ann.one("SELECT 1")
-            assert not stats(admin) and Web(gate).get("/api/queries").json["enabled"] is False
+            assert not query_stats(admin) and Web(gate).get("/api/queries").json["enabled"] is False
             gate.reload(query_stats_size="1MB")
             ann.one("SELECT 1")
-            assert row_of(admin, "SELECT $1")["calls"] == 1
+            assert stats_for(admin, "SELECT $1")["calls"] == 1
 
 
 def test_memory_stays_within_its_bound_and_the_slow_query_stays():
@@ -304,9 +308,9 @@ def test_memory_stays_within_its_bound_and_the_slow_query_stays():
             report = Web(gate).get("/api/queries?limit=1").json
             assert report["total"] + report["evictions"] == DISTINCT_COUNT + 1
             assert bound / 2 < report["bytes"] <= report["bytes_max"] == bound
-            assert row_of(admin, "SELECT pg_sleep($1)")["calls"] == 1
+            assert stats_for(admin, "SELECT pg_sleep($1)")["calls"] == 1
             admin.run("PGPOOL RESET POOL_QUERIES")
-            assert not stats(admin)
+            assert not query_stats(admin)
             if gate.heap() is not None:  # sanitizer builds have no heap meter
                 print(f"{DISTINCT_COUNT} statements: the heap peaked {max(heaps) - gate.heap()} bytes above a reset")
                 assert max(heaps) - gate.heap() <= bound
@@ -321,7 +325,7 @@ def test_slow_statements_are_logged_with_node_and_wait():
         gate.reload(log_min_duration_statement=100)
         conn.query("SELECT 'slow', pg_sleep(0.1)")
         assert float(gate.log.wait_for(entry.format(r"statement: SELECT 'slow', pg_sleep\(0.1\)", r"\d"))[1]) >= 100
-        conn.ask(run("BEGIN"), wire.parse("SELECT pg_sleep($1)", "nap"), wire.bind("0.1", statement="nap"),
+        conn.ask(unsynced("BEGIN"), wire.parse("SELECT pg_sleep($1)", "nap"), wire.bind("0.1", statement="nap"),
                  wire.execute(), wire.SYNC)
         gate.log.wait_for(entry.format(r"execute nap: SELECT pg_sleep\(\$1\)", r"\d"))
         assert conn.query("SELECT 1 / (0 * length(pg_sleep(0.1)::text)) AS failed").error
@@ -353,5 +357,5 @@ def test_a_read_that_is_repeated_after_the_loss_of_its_standby_counts_once():
         harness.wait_until(lambda: cluster.standbys[0].count_backends("wait_event = 'PgSleep'"), "the read runs")
         cluster.standbys[0].stop(signal.SIGQUIT)
         assert conn.answer().one == "3"
-        row = row_of(admin, "SELECT * FROM slow_on_standby")
+        row = stats_for(admin, "SELECT * FROM slow_on_standby")
         assert (row["calls"], row["errors"], row["rows"], row["primary_pct"]) == (1, 0, 1, 100), row

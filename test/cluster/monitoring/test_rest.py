@@ -16,13 +16,13 @@ from web import READER, USER, Web
 
 
 @contextlib.contextmanager
-def served(standbys: int = 1, **settings):
+def cluster_and_proxy(standbys: int = 1, **settings):
     with harness.Cluster(standbys) as cluster, Gate(cluster, **{**web.ACCESS, **settings}) as gate:
         yield cluster, gate
 
 
 def test_all_get_responses_match_the_openapi_document():
-    with served(pool_mode="transaction") as (_, gate), gate.session() as conn:
+    with cluster_and_proxy(pool_mode="transaction") as (_, gate), gate.session() as conn:
         conn.run("CREATE TEMP TABLE t (i int)")
         conn.one("SELECT 1")
         rest = Web(gate)
@@ -40,7 +40,7 @@ def test_all_get_responses_match_the_openapi_document():
 
 
 def test_a_parameter_shows_its_source_line_and_its_value_after_a_reload():
-    with served(client_idle_limit=77, listen_backlog_multiplier=20) as (_, gate):
+    with cluster_and_proxy(client_idle_limit=77, listen_backlog_multiplier=20) as (_, gate):
         gate.write_conf(client_idle_limit=78, listen_backlog_multiplier=21)
         by_name = {each["name"]: each for each in Web(gate).get("/api/parameters").json["parameters"]}
         idle, backlog = by_name["client_idle_limit"], by_name["listen_backlog_multiplier"]
@@ -52,7 +52,7 @@ def test_a_parameter_shows_its_source_line_and_its_value_after_a_reload():
 
 
 def test_a_reload_that_would_be_refused_announces_no_change():
-    with served(client_idle_limit=77) as (_, gate):
+    with cluster_and_proxy(client_idle_limit=77) as (_, gate):
         for damage in (gate.conf.unlink, gate.conf.touch):
             damage()
             answer = Web(gate).get("/api/parameters").json
@@ -68,7 +68,7 @@ def pending_changes(gate: Gate) -> list[str]:
 
 def test_pending_changes_include_the_passwords_of_pool_passwd():
     files = {**web.ACCESS["files"], "pool_passwd": "postgres:TEXTold\n"}
-    with served(0, sr_check_user="postgres", files=files) as (_, gate):
+    with cluster_and_proxy(0, sr_check_user="postgres", files=files) as (_, gate):
         assert pending_changes(gate) == []
         for entries in ("postgres:TEXTnew\n", "other:TEXTnew\n"):
             gate.write_files({"pool_passwd": entries})
@@ -78,13 +78,13 @@ def test_pending_changes_include_the_passwords_of_pool_passwd():
 
 
 def test_pending_changes_include_a_password_removed_from_pgpool_conf():
-    with served(0, sr_check_password="TEXTold") as (_, gate):
+    with cluster_and_proxy(0, sr_check_password="TEXTold") as (_, gate):
         gate.write_conf(sr_check_password=None)
         assert pending_changes(gate) == ["sr_check_password"]
 
 
 def test_pending_changes_exclude_access_rules_with_an_error():
-    with served(0, files={**web.ACCESS["files"], "pool_hba.conf": "nonsense\n"}) as (_, gate):
+    with cluster_and_proxy(0, files={**web.ACCESS["files"], "pool_hba.conf": "nonsense\n"}) as (_, gate):
         gate.write_conf(enable_pool_hba="on")
         assert pending_changes(gate) == []
         assert "authentication file has an error" in Web(gate).get("/api/parameters").json["remarks"][-1]
@@ -93,7 +93,7 @@ def test_pending_changes_exclude_access_rules_with_an_error():
 
 
 def test_reading_and_acting_are_different_rights():
-    with served() as (_, gate):
+    with cluster_and_proxy() as (_, gate):
         anonymous, reader, user = Web(gate, None), Web(gate, READER), Web(gate, USER)
         assert anonymous.get("/metrics").status == 200
         assert anonymous.get("/api/servers").status == 401
@@ -108,7 +108,7 @@ def test_reading_and_acting_are_different_rights():
 
 
 def test_cross_site_requests_are_refused():
-    with served() as (_, gate):
+    with cluster_and_proxy() as (_, gate):
         user = Web(gate)
         for fields in ({"Origin": "http://evil.example"}, {"Origin": "null"}, {"Sec_Fetch_Site": "cross-site"},
                        {"Sec_Fetch_Site": "same-site"}):
@@ -117,21 +117,22 @@ def test_cross_site_requests_are_refused():
 
 
 def test_links_load_balancers_and_proxies_are_served():
-    with served(0) as (_, gate):
-        def ask(method: str, target: str, **fields: str) -> web.Answer:
+    with cluster_and_proxy(0) as (_, gate):
+        def http_request(method: str, target: str, **fields: str) -> web.Answer:
             conn = http.client.HTTPConnection("127.0.0.1", gate.rest_port, timeout=harness.WAIT_LIMIT)
             conn.request(method, target, headers={name.replace("_", "-"): value for name, value in fields.items()})
             return web.Answer(conn.getresponse())
         link = {"Sec_Fetch_Site": "same-site", "Sec_Fetch_Mode": "navigate", "Authorization": USER}
-        assert ask("GET", "/", **link).status == 200
-        assert ask("POST", "/api/reload", **link).status == ask("GET", "/api/sessions", **link).status == 403
-        assert ask("OPTIONS", "/readyz").status == 200
-        assert ask("GET", f"http://127.0.0.1:{gate.rest_port}/livez").text == "ok\n"
-        assert email.utils.parsedate_to_datetime(ask("GET", "/nothing").fields["Date"]).tzname() == "UTC"
+        assert http_request("GET", "/", **link).status == 200
+        assert http_request("POST", "/api/reload", **link).status == \
+            http_request("GET", "/api/sessions", **link).status == 403
+        assert http_request("OPTIONS", "/readyz").status == 200
+        assert http_request("GET", f"http://127.0.0.1:{gate.rest_port}/livez").text == "ok\n"
+        assert email.utils.parsedate_to_datetime(http_request("GET", "/nothing").fields["Date"]).tzname() == "UTC"
 
 
 def test_impossible_requests_get_an_error_status():
-    with served() as (_, gate):
+    with cluster_and_proxy() as (_, gate):
         user = Web(gate)
         refused = user.post("/api/servers/0/promote")
         assert refused.status == 409 and "already primary" in refused.text
@@ -141,7 +142,7 @@ def test_impossible_requests_get_an_error_status():
 
 
 def test_a_switchover_is_recorded_as_an_event():
-    with served(2, **FAST_FAILOVER) as (_, gate), gate.session() as conn:
+    with cluster_and_proxy(2, **FAST_FAILOVER) as (_, gate), gate.session() as conn:
         user = Web(gate)
         assert user.post("/api/servers/2/promote").status == 200
         assert user.get("/api/servers").json["primary"] == 2
@@ -151,7 +152,7 @@ def test_a_switchover_is_recorded_as_an_event():
 
 
 def test_the_route_endpoint_explains_a_statement():
-    with served() as (_, gate):
+    with cluster_and_proxy() as (_, gate):
         user = Web(gate, READER)
         assert user.post("/api/route", {"sql": "SELECT 1"}).json["target"] == "balanced"
         assert user.post("/api/route", {"sql": "DELETE FROM t"}).json["target"] == "primary"
@@ -159,7 +160,7 @@ def test_the_route_endpoint_explains_a_statement():
 
 
 def test_readyz_fails_while_draining_or_without_a_server():
-    with served(0) as (cluster, gate):
+    with cluster_and_proxy(0) as (cluster, gate):
         user = Web(gate)
         assert user.get("/readyz").status == 200
         assert user.post("/api/drain", {}).status == 200
@@ -171,7 +172,7 @@ def test_readyz_fails_while_draining_or_without_a_server():
         cluster.primary.start()
 
 
-def raw(gate: Gate, request: bytes) -> bytes:
+def send_raw(gate: Gate, request: bytes) -> bytes:
     """Sends the bytes, and returns everything received until the server closes the connection."""
     with socket.create_connection(("127.0.0.1", gate.rest_port), timeout=harness.WAIT_LIMIT) as conn:
         with contextlib.suppress(ConnectionError):
@@ -184,7 +185,7 @@ def raw(gate: Gate, request: bytes) -> bytes:
 
 
 def test_malformed_requests_are_refused_without_affecting_sessions():
-    with served() as (_, gate), gate.session() as conn:
+    with cluster_and_proxy() as (_, gate), gate.session() as conn:
         head = b"POST /api/reload HTTP/1.1\r\nHost: x\r\n"
         for request, status in (
                 (b"\x16\x03\x01\x02\x00\x01\x00\r\n\r\n", b"400"),
@@ -196,13 +197,14 @@ def test_malformed_requests_are_refused_without_affecting_sessions():
                 (head + b"Connection: close\r\nContent-Length: 2\r\n\r\n{}", b"401"),
                 (b"GET /nothing HTTP/1.0\r\n\r\n", b"404"),
                 (b"DELETE /api/servers HTTP/1.0\r\n\r\n", b"405")):
-            assert raw(gate, request).startswith(b"HTTP/1.1 " + status), (request[:60], raw(gate, request)[:200])
-        assert raw(gate, b"HEAD /livez HTTP/1.0\r\n\r\n").endswith(b"\r\n\r\n")
+            assert send_raw(gate, request).startswith(b"HTTP/1.1 " + status), \
+                (request[:60], send_raw(gate, request)[:200])
+        assert send_raw(gate, b"HEAD /livez HTTP/1.0\r\n\r\n").endswith(b"\r\n\r\n")
         assert conn.one("SELECT 1") == 1
 
 
 def test_many_idle_connections_do_not_lock_out_an_administrator():
-    with served() as (_, gate), contextlib.ExitStack() as stack:
+    with cluster_and_proxy() as (_, gate), contextlib.ExitStack() as stack:
         for number in range(150):
             conn = stack.enter_context(socket.create_connection(("127.0.0.1", gate.rest_port)))
             if number % 2:
@@ -229,14 +231,14 @@ def test_a_taken_port_is_a_warning():
 def test_https_uses_the_certificate_in_ssl_cert():
     authority = certificates.Authority()
     issued = authority.issue("localhost", "DNS:localhost")
-    with served(ssl="on", ssl_cert=issued.certificate, ssl_key=issued.key, rest_ssl="on") as (_, gate):
+    with cluster_and_proxy(ssl="on", ssl_cert=issued.certificate, ssl_key=issued.key, rest_ssl="on") as (_, gate):
         trust = ssl.create_default_context(cafile=str(authority.root))
         trust.set_alpn_protocols(["http/1.1"])
         conn = http.client.HTTPSConnection("localhost", gate.rest_port, timeout=harness.WAIT_LIMIT, context=trust)
         for _ in range(2):
             conn.request("GET", "/api/sessions", headers={"Authorization": USER})
             assert conn.getresponse().read().startswith(b'{"total"')
-        assert raw(gate, b"GET / HTTP/1.0\r\n\r\n") == b"", "plain text is no TLS"
+        assert send_raw(gate, b"GET / HTTP/1.0\r\n\r\n") == b"", "plain text is no TLS"
 
 
 def test_rest_ssl_without_a_certificate_does_not_fall_back_to_http():
@@ -247,7 +249,7 @@ def test_rest_ssl_without_a_certificate_does_not_fall_back_to_http():
 
 
 def test_an_incomplete_request_times_out_and_blocks_no_other():
-    with served() as (_, gate), socket.create_connection(("127.0.0.1", gate.rest_port)) as slow:
+    with cluster_and_proxy() as (_, gate), socket.create_connection(("127.0.0.1", gate.rest_port)) as slow:
         slow.settimeout(30)  # an idle connection may stay for longer
         slow.sendall(b"POST /api/reload HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
         assert Web(gate).get("/api/servers").status == 200

@@ -34,7 +34,7 @@ def browser(width: int = 1280, height: int = 1000):
         driver.quit()
 
 
-def roles(page) -> list[str]:
+def shown_roles(page) -> list[str]:
     script = "return [...document.querySelectorAll('#servers .card')].map((each) => each.dataset.role)"
     return page.execute_script(script)
 
@@ -61,16 +61,16 @@ def test_an_administrator_logs_in_and_changes_the_primary():
             harness.wait_until(lambda: page.find_element(By.ID, "denied").text, "the wrong password is refused")
             page.find_element(By.ID, "user").clear()
             log_in(page, pcp.PASSWORD)
-            harness.wait_until(lambda: roles(page) == ["primary", "standby", "standby"], "the servers are shown")
+            harness.wait_until(lambda: shown_roles(page) == ["primary", "standby", "standby"], "the servers are shown")
             press(page, "[data-id='1'] .actions button")
             assert "Promote 127.0.0.1" in page.find_element(By.ID, "asked").text
             page.find_element(By.ID, "no").click()
             for _ in range(20):
                 conn.one("SELECT 1")
-            assert roles(page)[0] == "primary"
+            assert shown_roles(page)[0] == "primary"
             press(page, "[data-id='1'] .actions button")
             page.find_element(By.ID, "yes").click()
-            harness.wait_until(lambda: roles(page)[1] == "primary", "the page shows the new primary")
+            harness.wait_until(lambda: shown_roles(page)[1] == "primary", "the page shows the new primary")
             harness.wait_until(lambda: "switchover" in page.find_element(By.ID, "events").text, "the event is listed")
             assert conn.one("SELECT pg_is_in_recovery()") is False
             page.find_element(By.ID, "sql").send_keys("SELECT 1")
@@ -90,15 +90,15 @@ def test_a_login_during_a_refresh_is_not_refused():
         # In one script, so that the 401 for the refresh arrives after the form was submitted.
         page.execute_script("refresh(); document.querySelector('#login button').click()")
         denied = page.find_element(By.ID, "denied")
-        harness.wait_until(lambda: roles(page) or denied.text, "the login has succeeded or failed")
-        assert (roles(page), denied.text) == (["primary"], "")
+        harness.wait_until(lambda: shown_roles(page) or denied.text, "the login has succeeded or failed")
+        assert (shown_roles(page), denied.text) == (["primary"], "")
 
 
 def test_the_page_fits_a_phone_screen():
     with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, browser(500, 800) as page:
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
-        harness.wait_until(lambda: len(roles(page)) == 2, "the servers are shown")
+        harness.wait_until(lambda: len(shown_roles(page)) == 2, "the servers are shown")
         script = "return document.documentElement.scrollWidth <= document.documentElement.clientWidth"
         assert page.execute_script(script), "the page is wider than the screen"
 
@@ -118,7 +118,7 @@ def test_a_blocked_failover_is_shown_while_it_lasts():
         harness.wait_until(lambda: "fence_command has failed" in banner.text and "pcp_promote_node -n 1" in banner.text,
                            "the page shows the cause and the remedy")
         assert web.Web(gate).post("/api/servers/1/promote").status == 200
-        harness.wait_until(lambda: roles(page)[1] == "primary" and not banner.text, "the failover has ended")
+        harness.wait_until(lambda: shown_roles(page)[1] == "primary" and not banner.text, "the failover has ended")
 
 
 def rows_of(page, table: str) -> list[str]:
@@ -172,7 +172,8 @@ def texts_of(page, selector: str) -> list[str]:
     return page.execute_script(script, selector)
 
 
-def arrows(page, source: str) -> set[str]:
+def diagram_arrows(page, source: str) -> set[str]:
+    """Returns "FROM KIND TO" for each arrow of the diagram whose origin begins with `source`."""
     script = """return [...document.querySelectorAll(`#diagram [data-from^=${arguments[0]}]`)]
         .map((each) => `${each.dataset.from} ${each.classList[1]} ${each.dataset.to}`)"""
     return set(page.execute_script(script, source))
@@ -188,11 +189,12 @@ def test_the_diagram_shows_replication_and_the_watchdog():
             leader = trio.wait_for_leader()
             page.get(f"http://127.0.0.1:{leader.rest_port}/")
             log_in(page, pcp.PASSWORD)
-            harness.wait_until(lambda: arrows(page, "server") == {"server-0 sync server-1", "server-1 async server-2"},
+            harness.wait_until(lambda: diagram_arrows(page, "server") == {"server-0 sync server-1",
+                                                                          "server-1 async server-2"},
                                "the cascade is drawn")
             assert re.fullmatch(r"synchronous · lag .*B", texts_of(page, "[data-key=server-1] text")[-1])
             key = f"watchdog-{trio.gates.index(leader)}"
-            assert arrows(page, "clients") == {f"clients traffic {key}"}
+            assert diagram_arrows(page, "clients") == {f"clients traffic {key}"}
             assert "watchdog leader" in texts_of(page, f"[data-key={key}] text")
             harness.wait_until(lambda: "127.0.0.57" in texts_of(page, ".good[data-key=clients] text"), "the IP is up")
 
@@ -202,7 +204,7 @@ def test_the_diagram_shows_replication_and_the_watchdog():
             harness.wait_until(lambda: texts_of(page, f".wrong[data-key=watchdog-{trio.gates.index(lost)}]") and
                                "not streaming" in "".join(texts_of(page, ".wrong[data-key=server-2] text")),
                                "the lost node and the standby are red")
-            assert "server-1 async server-2" not in arrows(page, "server")
+            assert "server-1 async server-2" not in diagram_arrows(page, "server")
             assert texts_of(page, "#ready b.wrong") == ["degraded"]
             assert texts_of(page, "#problems [data-code=standby_not_streaming] dt") == ["Cause", "Remedy"]
 
@@ -213,7 +215,7 @@ def test_the_plots_show_what_happened_before_the_page_was_opened():
             gate.wire() as holder, gate.wire() as waiter, browser() as page:
         api = web.Web(gate)
 
-        def symptoms() -> set[bool]:
+        def has_waiter_and_has_lag() -> set[bool]:
             samples = api.get("/api/samples").json
             return {any(samples["waiting_clients"][-1:]), any(samples["servers"][1]["lag"][-1:])}
 
@@ -221,11 +223,11 @@ def test_the_plots_show_what_happened_before_the_page_was_opened():
         holder.query("CREATE TABLE t (i int)")
         holder.query("BEGIN; DELETE FROM t")
         waiter.send(wire.query("DELETE FROM t"))
-        harness.wait_until(lambda: symptoms() == {True}, "a sample has the waiter and the lag")
+        harness.wait_until(lambda: has_waiter_and_has_lag() == {True}, "a sample has the waiter and the lag")
         holder.query("COMMIT")
         assert not waiter.answer().error
         cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
-        harness.wait_until(lambda: symptoms() == {False}, "a sample has neither")
+        harness.wait_until(lambda: has_waiter_and_has_lag() == {False}, "a sample has neither")
 
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)

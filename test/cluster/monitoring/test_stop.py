@@ -16,18 +16,18 @@ from test_console import CONSOLE_SETTINGS, Console
 STANDBYS = 0
 LONG_TIMEOUT = 600  # a shutdown_timeout, in seconds, that no test reaches
 MODES = ("session", "transaction")
-numbers = itertools.count(1)
+unique_numbers = itertools.count(1)
 
 
 def prepare(cluster):
     cluster.run("CREATE TABLE t (i int); CREATE TABLE written (writer int, i int)")
 
 
-def rows_with(cluster, number: int) -> int:
+def count_rows_with(cluster, number: int) -> int:
     return cluster.primary.one(f"SELECT count(*) FROM t WHERE i = {number}")
 
 
-def block(cluster, client: wire.Wire, holder: harness.Session, request: bytes) -> None:
+def send_blocked(cluster, client: wire.Wire, holder: harness.Session, request: bytes) -> None:
     """Sends a request that waits for the table until `holder` ends its transaction."""
     holder.run("BEGIN; LOCK t")
     client.send(request)
@@ -42,11 +42,11 @@ def test_open_transactions_finish_and_idle_clients_are_closed(cluster):
     for mode in MODES:
         with Gate(cluster, shutdown_timeout=LONG_TIMEOUT, pool_mode=mode) as gate, cluster.primary.session() as holder:
             idle, open_, running = gate.wire(), gate.wire(), gate.wire()
-            first, second, third, pipelined = itertools.islice(numbers, 4)
+            first, second, third, pipelined = itertools.islice(unique_numbers, 4)
             open_.query("BEGIN")
-            block(cluster, running, holder, wire.query(f"INSERT INTO t VALUES ({first})") +
-                  wire.query(f"INSERT INTO t VALUES ({pipelined})") +
-                  wire.query(f"INSERT INTO t VALUES ({third}); SET work_mem = '8MB'"))  # is not sent ahead
+            send_blocked(cluster, running, holder, wire.query(f"INSERT INTO t VALUES ({first})") +
+                         wire.query(f"INSERT INTO t VALUES ({pipelined})") +
+                         wire.query(f"INSERT INTO t VALUES ({third}); SET work_mem = '8MB'"))  # waits in pgtorii
             gate.process.send_signal(signal.SIGINT)
             assert idle.answer().error["C"] == "57P01"
             holder.run("COMMIT")
@@ -56,58 +56,58 @@ def test_open_transactions_finish_and_idle_clients_are_closed(cluster):
             assert open_.query("COMMIT").tags == ["COMMIT"]
             assert open_.answer().error["C"] == "57P01"
             assert harness.wait_for_end(gate.process) == 0
-        assert [rows_with(cluster, each) for each in (first, second, third, pipelined)] == [1, 1, 0, 1]
+        assert [count_rows_with(cluster, each) for each in (first, second, third, pipelined)] == [1, 1, 0, 1]
 
 
 def test_an_interrupted_write_is_cancelled_and_never_gets_57p01(cluster):
-    def by_limit(gate):
+    def stop_by_timeout(gate):
         gate.process.send_signal(signal.SIGINT)
 
-    def by_second_signal(gate):
+    def stop_by_second_signal(gate):
         gate.process.send_signal(signal.SIGINT)
         gate.log.wait_for("shutting down by signal 2")
         gate.process.send_signal(signal.SIGINT)
 
-    def by_command(gate):
+    def stop_by_command(gate):
         subprocess.run([gate.program, "-f", gate.conf, "-m", "fast", "stop"], check=True, capture_output=True,
                        timeout=harness.WAIT_LIMIT)
 
-    for end, limit in ((by_limit, 1), (by_second_signal, LONG_TIMEOUT), (by_command, LONG_TIMEOUT)):
+    for end, limit in ((stop_by_timeout, 1), (stop_by_second_signal, LONG_TIMEOUT), (stop_by_command, LONG_TIMEOUT)):
         for form in (wire.query, wire.ask):
-            number = next(numbers)
+            number = next(unique_numbers)
             with Gate(cluster, **CONSOLE_SETTINGS, shutdown_timeout=limit) as gate, cluster.primary.session() as holder:
                 client = gate.wire()
-                block(cluster, client, holder, form(f"INSERT INTO t VALUES ({number})"))
+                send_blocked(cluster, client, holder, form(f"INSERT INTO t VALUES ({number})"))
                 end(gate)
                 assert client.answer().error["C"] == "08007", end.__name__
                 wait_until_nothing_runs(cluster)
                 holder.run("COMMIT")
                 assert harness.wait_for_end(gate.process) == 0
-            assert rows_with(cluster, number) == 0
+            assert count_rows_with(cluster, number) == 0
 
 
 def test_kill_does_not_claim_that_a_write_has_failed(cluster):
-    number = next(numbers)
+    number = next(unique_numbers)
     with Gate(cluster, **CONSOLE_SETTINGS) as gate, cluster.primary.session() as holder:
         client = gate.wire()
-        block(cluster, client, holder, wire.query(f"INSERT INTO t VALUES ({number})"))
+        send_blocked(cluster, client, holder, wire.query(f"INSERT INTO t VALUES ({number})"))
         Console(gate).ask("KILL postgres")
         assert client.answer().error["C"] == "08007"
         holder.run("COMMIT")
-        harness.wait_until(lambda: rows_with(cluster, number) == 1, "the write is committed")
+        harness.wait_until(lambda: count_rows_with(cluster, number) == 1, "the write is committed")
 
 
 def test_reads_and_open_transactions_are_cancelled_with_57p01(cluster):
-    number = next(numbers)
+    number = next(unique_numbers)
     for before, statement in (("SELECT 1", "SELECT count(*) FROM t"), ("BEGIN", f"INSERT INTO t VALUES ({number})")):
         with Gate(cluster, shutdown_timeout=0) as gate, cluster.primary.session() as holder:
             client = gate.wire()
             client.query(before)
-            block(cluster, client, holder, wire.query(statement))
+            send_blocked(cluster, client, holder, wire.query(statement))
             gate.stop()
             assert client.answer().error["C"] == "57P01"
             wait_until_nothing_runs(cluster)
-    assert rows_with(cluster, number) == 0
+    assert count_rows_with(cluster, number) == 0
 
 
 def test_ten_restarts_refuse_no_connection_and_write_no_row_twice(cluster):

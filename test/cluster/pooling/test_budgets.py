@@ -24,7 +24,7 @@ def prepare(cluster):
 
 
 @contextlib.contextmanager
-def stalled(server):
+def reads_blocked_on(server):
     """Makes READ block on this server until the context exits."""
     flag_file = server.directory / "stalled"
     flag_file.write_text("yes")
@@ -42,7 +42,7 @@ def is_answered(client) -> bool:
     return bool(select.select([client.socket], [], [], 0)[0])
 
 
-def fill(gate, server, begin: str = "") -> list[wire.Wire]:
+def two_blocked_readers(gate, server, begin: str = "") -> list[wire.Wire]:
     """Returns two clients whose reads wait on a stalled server."""
     stuck = []
     for _ in range(100):
@@ -64,14 +64,16 @@ def waiting_count(gate) -> int:
     return sum(each["waiting_clients"] for each in Web(gate).get("/api/pools").json["pools"])
 
 
-def queued(gate, sql: str, **startup) -> wire.Wire:
+def queued_client(gate, sql: str, **startup) -> wire.Wire:
+    """Returns a new client whose `sql` waits for a pool slot."""
     before = waiting_count(gate)
     client = gate.wire(**startup).send(wire.query(sql))
     harness.wait_until(lambda: waiting_count(gate) > before, "the client waits")
     return client
 
 
-def writing(gate, **startup) -> wire.Wire:
+def open_writer(gate, **startup) -> wire.Wire:
+    """Returns a new client in a transaction that has written, and so holds a connection to the primary."""
     client = gate.wire(**startup)
     assert client.query(f"BEGIN; {WRITE}").status == "T"
     return client
@@ -80,10 +82,10 @@ def writing(gate, **startup) -> wire.Wire:
 def test_a_write_does_not_wait_for_a_stalled_standby(cluster):
     slow = cluster.standbys[0]
     with Gate(cluster, weights=(0, 1, 0), **SMALL_POOL) as gate, gate.wire() as writer:
-        with stalled(slow):
-            readers = [*fill(gate, slow), queued(gate, READ)]
+        with reads_blocked_on(slow):
+            readers = [*two_blocked_readers(gate, slow), queued_client(gate, READ)]
             assert writer.query(WRITE).tags == ["INSERT 0 1"]
-            # A transaction holds the primary's slot, so it must not stay in the standby's queue.
+            # A transaction holds a pool slot of the primary, so it reads there instead of queuing for the standby.
             writer.query("BEGIN")
             assert writer.query(READ).one == str(cluster.primary.port)
         assert [each.answer().one for each in readers] == [str(slow.port)] * 3
@@ -96,14 +98,14 @@ def test_transactions_on_a_stalled_standby_leave_slots_for_writes(cluster):
                                  ((1, 1, 0), cluster.primary, {"causal_reads": "global"}),
                                  ((0, 1, 0), cluster.primary, {"node_connection_limit_list": "1:2"})):
         with Gate(cluster, weights=weights, **SMALL_POOL | rule | {"num_init_children": 4}) as gate:
-            with stalled(slow):
-                stuck = fill(gate, slow, "BEGIN READ ONLY")
+            with reads_blocked_on(slow):
+                stuck = two_blocked_readers(gate, slow, "BEGIN READ ONLY")
                 for _ in range(30):
                     with gate.wire() as client:
                         client.query("BEGIN READ ONLY")
                         assert [client.query(READ).one for _ in range(2)] == [str(other.port)] * 2
                         client.query("COMMIT")
-                writing(gate).close()
+                open_writer(gate).close()
             assert [each.answer().one for each in stuck] == [str(slow.port)] * 2
 
 
@@ -111,8 +113,8 @@ def test_reads_overflow_to_another_standby(cluster):
     slow, healthy = cluster.standbys
     for limits in ({"num_init_children": 8, "node_connection_limit_list": "1:2"}, {}):
         with Gate(cluster, statement_level_load_balance="on", **SMALL_POOL | limits) as gate:
-            with stalled(slow):
-                stuck = fill(gate, slow)
+            with reads_blocked_on(slow):
+                stuck = two_blocked_readers(gate, slow)
                 clients = [gate.wire() for _ in range(4)]
                 for each in clients * 10:
                     assert each.query(READ).one == str(healthy.port)
@@ -131,8 +133,8 @@ def test_a_standbys_queue_is_served_elsewhere_when_it_stops():
     with harness.Cluster(1) as cluster:
         prepare(cluster)
         standby = cluster.standbys[0]
-        with Gate(cluster, **SMALL_POOL) as gate, stalled(standby):
-            stuck, waiting = fill(gate, standby), [queued(gate, READ) for _ in range(3)]
+        with Gate(cluster, **SMALL_POOL) as gate, reads_blocked_on(standby):
+            stuck, waiting = two_blocked_readers(gate, standby), [queued_client(gate, READ) for _ in range(3)]
             standby.stop(signal.SIGQUIT)
             assert [each.answer().one for each in waiting] == [str(cluster.primary.port)] * 3
             for each in stuck:
@@ -144,10 +146,10 @@ def test_both_queues_outlast_a_failover():
         prepare(cluster)
         old, new = cluster.servers
         with Gate(cluster, **SMALL_POOL) as gate, gate.session() as session:
-            with stalled(new):
-                holders = [writing(gate), writing(gate)]
-                readers = [*fill(gate, new), queued(gate, READ)]
-                writers = [queued(gate, WRITE) for _ in range(5)]
+            with reads_blocked_on(new):
+                holders = [open_writer(gate), open_writer(gate)]
+                readers = [*two_blocked_readers(gate, new), queued_client(gate, READ)]
+                writers = [queued_client(gate, WRITE) for _ in range(5)]
                 old.stop(signal.SIGQUIT)
                 new.promote()
                 gate.wait_for_primary(1, session)
@@ -155,17 +157,17 @@ def test_both_queues_outlast_a_failover():
                     each.close()
                 assert [each.answer().tags for each in writers] == [["INSERT 0 1"]] * 5
             assert [each.answer().one for each in readers] == [str(new.port)] * 3
-            holders = [writing(gate), writing(gate), queued(gate, WRITE)]
+            holders = [open_writer(gate), open_writer(gate), queued_client(gate, WRITE)]
 
 
 def test_a_reload_changes_the_pool_size(cluster):
     for mode in ("transaction", "session"):
-        def count(name=mode) -> int:
+        def connection_count(name=mode) -> int:
             return cluster.primary.count_backends(f"application_name = '{name}'")
 
         with Gate(cluster, **SMALL_POOL | {"pool_mode": mode}) as gate:
-            clients = [writing(gate, application_name=mode) for _ in range(2)]
-            waiting = [queued(gate, f"BEGIN; {WRITE}", application_name=mode) for _ in range(4)]
+            clients = [open_writer(gate, application_name=mode) for _ in range(2)]
+            waiting = [queued_client(gate, f"BEGIN; {WRITE}", application_name=mode) for _ in range(4)]
             gate.reload(num_init_children=6)
             assert waiting_count(gate) == 0
             assert [each.answer().status for each in waiting] == ["T"] * 4
@@ -173,8 +175,8 @@ def test_a_reload_changes_the_pool_size(cluster):
             for each in clients + waiting:
                 assert each.query("COMMIT").tags == ["COMMIT"]
                 each.close()
-            harness.wait_until(lambda: count() == 1, "the surplus connections are closed")
-            with writing(gate, user="a"), queued(gate, WRITE, user="b") as other:
+            harness.wait_until(lambda: connection_count() == 1, "the surplus connections are closed")
+            with open_writer(gate, user="a"), queued_client(gate, WRITE, user="b") as other:
                 gate.reload(max_pool=2)
                 assert other.answer().tags == ["INSERT 0 1"]
 
@@ -183,7 +185,7 @@ def test_idle_connections_count_against_the_limits_of_users_and_databases(cluste
     for limit in ({"user_connection_limit_list": "a:2"}, {"database_connection_limit_list": "postgres:2"}):
         with Gate(cluster, **limit) as gate:
             for size in range(1, 9):
-                writing(gate, user="a", options=f"-c work_mem={size}MB").close()
+                open_writer(gate, user="a", options=f"-c work_mem={size}MB").close()
             harness.wait_until(lambda: cluster.primary.count_backends("usename = 'a'") <= 2, "two are left")
 
 
@@ -191,7 +193,7 @@ def test_the_lookups_of_a_full_pool_share_one_extra_connection(cluster):
     cluster.run(";".join(f"CREATE TABLE new{number} (n int)" for number in range(12)))
     pids = "SELECT array_agg(pid) FROM pg_stat_activity WHERE application_name = 'full'"
     with Gate(cluster, **SMALL_POOL | {"num_init_children": 1, "max_pool": 4}) as gate, \
-            writing(gate, application_name="full") as client, cluster.primary.session() as observer:
+            open_writer(gate, application_name="full") as client, cluster.primary.session() as observer:
         seen = []
         for number in range(12):
             assert not client.query(f"INSERT INTO new{number} VALUES (1)").error
@@ -202,8 +204,8 @@ def test_the_lookups_of_a_full_pool_share_one_extra_connection(cluster):
 
 def test_a_full_queue_does_not_lock_another_user_out(cluster):
     with Gate(cluster, **SMALL_POOL, user_connection_limit_list="a:1,b:1", query_wait_queue_max=3) as gate, \
-            writing(gate, user="a"), writing(gate, user="b") as holder, gate.wire(user="b") as other:
-        leaked = [queued(gate, WRITE, user="a") for _ in range(3)]
+            open_writer(gate, user="a"), open_writer(gate, user="b") as holder, gate.wire(user="b") as other:
+        leaked = [queued_client(gate, WRITE, user="a") for _ in range(3)]
         other.send(wire.query(WRITE))
         assert "query_wait_queue_max" in leaked[-1].answer().error["D"]
         holder.query("COMMIT")
@@ -213,8 +215,8 @@ def test_a_full_queue_does_not_lock_another_user_out(cluster):
 def test_a_small_pool_keeps_its_connection_beside_a_saturated_pool(cluster):
     begin = f"BEGIN; {WRITE}"
     with Gate(cluster, limits={"slot_linger": NEVER}, **SMALL_POOL | {"worker_threads": 1}) as gate:
-        small, holder = writing(gate, user="b"), writing(gate, user="a")
-        for waiting in [queued(gate, begin, user="a") for _ in range(3)]:
+        small, holder = open_writer(gate, user="b"), open_writer(gate, user="a")
+        for waiting in [queued_client(gate, begin, user="a") for _ in range(3)]:
             assert small.query("COMMIT").status == "I"
             assert small.query(begin).status == "T"
             holder.query("COMMIT")
@@ -223,8 +225,8 @@ def test_a_small_pool_keeps_its_connection_beside_a_saturated_pool(cluster):
 
 
 def test_an_idle_pool_gives_its_connection_up(cluster):
-    with Gate(cluster, **SMALL_POOL) as gate, writing(gate, user="a"), writing(gate, user="b") as small, \
-            queued(gate, WRITE, user="a") as waiting:
+    with Gate(cluster, **SMALL_POOL) as gate, open_writer(gate, user="a"), open_writer(gate, user="b") as small, \
+            queued_client(gate, WRITE, user="a") as waiting:
         small.query("COMMIT")
         assert waiting.answer().tags == ["INSERT 0 1"]
 
@@ -240,7 +242,7 @@ def test_writes_after_a_begin_or_set_that_gets_no_connection_do_not_commit(clust
                             (wire.query(f"BEGIN; {WRITE}; COMMIT"), False), (wire.query(WRITE), False)):
             with gate.wire() as client:
                 assert not client.ask(wire.parse("BEGIN", "begin"), wire.parse("COMMIT"), wire.SYNC).error
-                with writing(gate), wire.Wire(gate.port) as canceler:
+                with open_writer(gate), wire.Wire(gate.port) as canceler:
                     client.send(first, wire.query("INSERT INTO note VALUES (-1)"), wire.query("ROLLBACK"),
                                 wire.query("SELECT 'last'"))
                     harness.wait_until(lambda: waiting_count(gate) == 1, "the client waits")

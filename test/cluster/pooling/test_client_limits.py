@@ -16,13 +16,13 @@ def prepare(cluster):
     cluster.primary.write_hba("host all ann,bob,passed all scram-sha-256")
 
 
-class FewFilesGate(Gate):
+class ProxyWithFewFiles(Gate):
     def launcher(self) -> list:
         return ["prlimit", "--nofile=2000", self.program]
 
 
 @contextlib.contextmanager
-def started(cluster, kind=Gate, **settings):
+def running_proxy(cluster, kind=Gate, **settings):
     """Yields the proxy, and a function that returns a client and the error of its login."""
     with kind(cluster, weights=(1,), files={"pool_passwd": "ann:TEXTright\nbob:TEXTright\n"}, worker_threads=2,
               pool_mode="transaction", **settings) as gate, contextlib.ExitStack() as clients:
@@ -33,7 +33,7 @@ def started(cluster, kind=Gate, **settings):
 
 
 def test_one_user_does_not_lock_the_others_out(cluster):
-    with started(cluster, max_client_connections=10, user_client_limit_list="ann:3, *:1") as (gate, connect):
+    with running_proxy(cluster, max_client_connections=10, user_client_limit_list="ann:3, *:1") as (gate, connect):
         for user, limit in (("ann", 3), ("bob", 1), ("passed", 1)):
             clients, errors = zip(*(connect(user) for _ in range(limit + 10)), strict=True)
             assert not any(errors[:limit])
@@ -48,8 +48,8 @@ def test_one_user_does_not_lock_the_others_out(cluster):
 
 
 def test_unauthenticated_clients_and_the_console_do_not_count(cluster):
-    with started(cluster, user_client_limit_list="*:1", admin_users="ann",
-                 console_database="pgbouncer") as (gate, connect):
+    with running_proxy(cluster, user_client_limit_list="*:1", admin_users="ann",
+                       console_database="pgbouncer") as (gate, connect):
         assert not connect("ann", "pgbouncer")[1]
         for user in ("ann", "passed"):
             with wire.Wire(gate.port) as silent:
@@ -60,8 +60,8 @@ def test_unauthenticated_clients_and_the_console_do_not_count(cluster):
 
 
 def test_limits_apply_to_the_user_and_database_that_the_client_requests(cluster):
-    with started(cluster, database_alias_list="shop:postgres", server_user_list="shop:postgres",
-                 user_client_limit_list="postgres:1, ann:1", database_client_limit_list="shop:2") as (_, connect):
+    with running_proxy(cluster, database_alias_list="shop:postgres", server_user_list="shop:postgres",
+                       user_client_limit_list="postgres:1, ann:1", database_client_limit_list="shop:2") as (_, connect):
         assert not connect("ann", "shop")[1]
         assert connect("ann", "shop")[1]["D"] == "user_client_limit_list allows 1 client."
         assert not connect("bob", "shop")[1]
@@ -70,7 +70,7 @@ def test_limits_apply_to_the_user_and_database_that_the_client_requests(cluster)
 
 
 def test_a_reload_counts_connected_clients_and_closes_none(cluster):
-    with started(cluster) as (gate, connect), gate.wire() as first, gate.wire() as second:
+    with running_proxy(cluster) as (gate, connect), gate.wire() as first, gate.wire() as second:
         gate.reload(database_client_limit_list="*:1")
         assert connect("bob")[1]["C"] == "53300"
         first.send(wire.query("SELECT pg_sleep(600)"))
@@ -85,19 +85,20 @@ def test_a_reload_counts_connected_clients_and_closes_none(cluster):
 
 def test_clients_get_the_open_files_that_servers_do_not_need(cluster):
     harness.need_open_files(3000)
-    with started(cluster, FewFilesGate, num_init_children=100, max_pool=1,
-                 node_connection_limit_list="0:10") as (gate, connect):
-        def fill() -> int:
+    with running_proxy(cluster, ProxyWithFewFiles, num_init_children=100, max_pool=1,
+                       node_connection_limit_list="0:10") as (gate, connect):
+        def connect_until_refused() -> int:
             return next(count for count in range(2000) if connect("postgres")[1])
         gate.reload(node_connection_limit_list="")
-        count = fill()
+        count = connect_until_refused()
         gate.reload(node_connection_limit_list="0:10")
-        assert count < 1400 < 1550 < count + fill()
+        assert count < 1400 < 1550 < count + connect_until_refused()
 
 
 def test_stalled_logins_are_evicted_when_no_connection_can_be_accepted(cluster):
     harness.need_open_files(3000)
-    with started(cluster, FewFilesGate, authentication_timeout=600) as (gate, connect), contextlib.ExitStack() as stack:
+    with running_proxy(cluster, ProxyWithFewFiles, authentication_timeout=600) as (gate, connect), \
+            contextlib.ExitStack() as stack:
         stalled = stack.enter_context(wire.Wire(gate.port))
         assert stalled.send(wire.start_up(user="ann", database="postgres")).read().kind == "R"
         for _ in range(2100):

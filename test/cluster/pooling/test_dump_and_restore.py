@@ -16,7 +16,7 @@ COPIES = [f"COPY public.d{number} TO STDOUT" for number in range(len(TABLES))]
 BEGIN_SNAPSHOT = ("BEGIN", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
 
 
-def on_ddl(action: str) -> str:
+def ddl_trigger(action: str) -> str:
     """Returns an event trigger that runs `action` when a table for_NAME is created, with NAME in `tenant`."""
     return f"""CREATE FUNCTION acts() RETURNS event_trigger LANGUAGE plpgsql AS $$
         DECLARE tenant text := substring(current_query() FROM 'for_(\\w+)');
@@ -48,7 +48,7 @@ def test_a_dump_or_restore_causes_few_internal_queries(cluster):
 
 
 def test_a_search_path_that_ddl_has_set_stays_with_its_session(cluster):
-    trigger, entering = on_ddl("set_config('search_path', tenant, false)"), "CREATE TABLE public.for_TENANT()"
+    trigger, entering = ddl_trigger("set_config('search_path', tenant, false)"), "CREATE TABLE public.for_TENANT()"
     play(cluster, tenants_are_isolated, DIRECT | TRANSACTIONS | CACHED_TRANSACTIONS, {
         "alone": (trigger, entering),
         "in a series": (trigger, *TABLES[:20], entering, TABLES[0], "SET work_mem = '5MB'")})
@@ -56,7 +56,7 @@ def test_a_search_path_that_ddl_has_set_stays_with_its_session(cluster):
 
 def test_a_role_that_ddl_has_set_stays_with_its_session(cluster):
     play(cluster, state_is_private, DIRECT | CACHED_TRANSACTIONS, {"role": (
-        on_ddl("set_config('role', tenant, false)"), "CREATE TABLE for_seller()", "SELECT current_user", "seller",
+        ddl_trigger("set_config('role', tenant, false)"), "CREATE TABLE for_seller()", "SELECT current_user", "seller",
         "member")})
 
 
@@ -73,7 +73,7 @@ def test_other_sessions_see_each_step_of_a_migration_and_get_its_connection(clus
 
 
 def test_a_function_that_ends_read_only_invalidates_results(cluster):
-    """PostgreSQL 16 and later refuse the RESET."""
+    """A function leaves read-only mode by RESET transaction_read_only, which PostgreSQL 16 and later refuse."""
     def run_case(stage: Stage, *writing: str) -> None:
         stage.define(COUNTER_TABLE + """CREATE FUNCTION adds() RETURNS void LANGUAGE plpgsql AS
             $$ BEGIN RESET transaction_read_only; UPDATE t SET v = v + 1; END $$""")

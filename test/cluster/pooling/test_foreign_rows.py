@@ -11,9 +11,10 @@ STANDBYS = 1
 prepare = stages.prepare
 
 MODES = DIRECT | SESSIONS | CACHED
+# Definitions of the function tenant(s), which sets search_path to s.
 STABLE = tenant_function("STABLE")
 VOLATILE = tenant_function("VOLATILE")
-CALL = "SELECT tenant('TENANT')"
+SET_TENANT = "SELECT tenant('TENANT')"
 ENTRY_TABLE = "CREATE TABLE entry (s text);"
 INSERT = "INSERT INTO entry VALUES ('TENANT')"
 TRIGGER = VOLATILE + ENTRY_TABLE + """
@@ -23,20 +24,21 @@ DOMAIN = STABLE + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NU
 
 
 def per_tenant(definition: str) -> str:
+    """Repeats `definition` for the schemas s1 and s2, each in place of the word TENANT."""
     return for_tenant(definition, "s1") + for_tenant(definition, "s2")
 
 
 # The search path -----------------------------------------------------------------------------------------------------
 
 def test_a_search_path_set_by_a_function_does_not_leak(cluster):
-    play(cluster, tenants_are_isolated, MODES, {"stable": (STABLE, CALL)})
+    play(cluster, tenants_are_isolated, MODES, {"stable": (STABLE, SET_TENANT)})
 
 
 def test_a_search_path_set_by_any_form_of_call_does_not_leak(cluster):
     play(cluster, tenants_are_isolated, DIRECT | CACHED, variants={
         "stable, in SQL": ("CREATE FUNCTION tenant(s text) RETURNS text LANGUAGE sql STABLE AS "
-                           "$$ SELECT set_config('search_path', s, false) $$", CALL),
-        "immutable": (tenant_function("IMMUTABLE"), CALL),
+                           "$$ SELECT set_config('search_path', s, false) $$", SET_TENANT),
+        "immutable": (tenant_function("IMMUTABLE"), SET_TENANT),
         "by the extended protocol": (STABLE, ("SELECT tenant($1)", "TENANT")),
         "by a prepared statement": (STABLE, "PREPARE p (text) AS SELECT public.tenant($1)", "EXECUTE p ('TENANT')"),
         "called by another": (STABLE + "CREATE FUNCTION around(s text) RETURNS text LANGUAGE sql STABLE AS "
@@ -47,7 +49,7 @@ def test_a_search_path_set_by_any_form_of_call_does_not_leak(cluster):
 def test_function_lists_do_not_hide_a_changed_search_path(cluster):
     listed = {f"{mode}, {name}": settings | {name: value} for mode, settings in (SESSIONS | CACHED).items()
               for name, value in (("write_function_list", "nextval,setval"), ("read_only_function_list", "tenant"))}
-    play(cluster, tenants_are_isolated, listed, {"volatile": (VOLATILE, CALL)})
+    play(cluster, tenants_are_isolated, listed, {"volatile": (VOLATILE, SET_TENANT)})
 
 
 def test_a_search_path_set_by_an_implicit_call_in_a_read_does_not_leak(cluster):
@@ -122,7 +124,7 @@ def test_a_search_path_set_by_a_procedure_or_an_unparsed_statement_does_not_leak
 
 
 def test_a_search_path_set_by_a_fast_path_call_does_not_leak(cluster):
-    def by_fast_path(stage: Stage):
+    def run_fast_path_case(stage: Stage):
         stage.define(TENANTS + STABLE)
         oid = int(stage.oracle("SELECT 'tenant'::regproc::oid"))
         for tenant in ("s1", "s2"):
@@ -131,7 +133,7 @@ def test_a_search_path_set_by_a_fast_path_call_does_not_leak(cluster):
             reads(client, READ, tenant)
         reads(stage.client(user="app"), READ, "public", "another session")
 
-    play(cluster, by_fast_path, MODES)
+    play(cluster, run_fast_path_case, MODES)
 
 
 def test_a_local_search_path_set_by_a_function_ends_with_its_transaction(cluster):
@@ -149,7 +151,7 @@ def test_a_local_search_path_set_by_a_function_ends_with_its_transaction(cluster
                 reads(client, READ, "public", "after the transaction")
 
     play(cluster, run_case, MODES,
-         {"stable": ("STABLE", CALL), "volatile": ("VOLATILE", ("SELECT tenant($1)", "TENANT"))},
+         {"stable": ("STABLE", SET_TENANT), "volatile": ("VOLATILE", ("SELECT tenant($1)", "TENANT"))},
          write_function_list="nextval,setval")
 
 
@@ -295,7 +297,7 @@ def test_a_computed_column_gives_each_client_its_own_value(cluster):
 # Statements that pgtorii does not parse ------------------------------------------------------------------------------
 
 SET_ROLE = "SELECT set_config('role', 'seller', false)"
-UNPARSED = {
+UNPARSED_CASES = {
     "a role": ("", f"{SET_ROLE}, {TOO_DEEP}", "SELECT current_user", "seller", "member"),
     "a role, by the extended protocol": ("", (f"{SET_ROLE}, {TOO_DEEP}",), "SELECT current_user", "seller", "member"),
     "a role, in a long text": ("", f"{SET_ROLE}, '{'x' * 300_000}'", "SELECT current_user", "seller", "member"),
@@ -310,11 +312,11 @@ UNPARSED = {
 
 
 def test_an_unparsed_statement_leaks_no_state(cluster):
-    play(cluster, state_is_private, DIRECT | TRANSACTIONS, variants=UNPARSED)
+    play(cluster, state_is_private, DIRECT | TRANSACTIONS, variants=UNPARSED_CASES)
 
 
 def test_an_unparsed_statement_leaks_no_role_with_the_cache_or_pinning(cluster):
-    play(cluster, state_is_private, DIRECT | CACHED | PINNING, {"a role": UNPARSED["a role"]})
+    play(cluster, state_is_private, DIRECT | CACHED | PINNING, {"a role": UNPARSED_CASES["a role"]})
 
 
 def test_a_hidden_reset_stays_in_effect(cluster):
@@ -431,7 +433,7 @@ def test_plans_made_for_one_session_are_not_used_for_another(cluster):
             expect(clients[tenant], ON_PRIMARY + "SELECT mine()", answers[tenant], f"the client of {tenant}")
             run(clients[tenant], "COMMIT")
 
-    def in_zones(stage: Stage):
+    def run_time_zone_case(stage: Stage):
         stage.define("CREATE FUNCTION hour() RETURNS int LANGUAGE plpgsql STABLE AS "
                      "$$BEGIN RETURN date_part('epoch', timestamptz '1970-01-01 12:00') / 3600; END$$")
         clients = {"12": stage.client(), "3": stage.client()}
@@ -449,4 +451,4 @@ def test_plans_made_for_one_session_are_not_used_for_another(cluster):
                                 "SELECT set_config('app.tenant', 'TENANT', true)", by_role),
         "the role": (immutable.format("current_user::text"), "tenant()", "SET LOCAL ROLE TENANT", by_role),
     }, **one_connection)
-    play(cluster, in_zones, DIRECT | TRANSACTIONS, **one_connection)
+    play(cluster, run_time_zone_case, DIRECT | TRANSACTIONS, **one_connection)

@@ -4,12 +4,13 @@ import harness
 from gate import Gate, is_pinned
 
 STANDBYS = 1
-STATE_CHECK = "'temporary tables' WHERE"
+STATE_CHECK = "'temporary tables' WHERE"  # part of the query by which pgtorii looks for leftover session state
 PRIMARY_PID = "SELECT pg_backend_pid() FROM flag FOR UPDATE"
 SET_MEM = "PERFORM set_config('work_mem', '7MB', false)"
 
 
 def function(name: str, body: str, head: str = "a int") -> str:
+    """Returns CREATE FUNCTION for a PL/pgSQL function that runs `body`. `head` is its parameter list."""
     return f"CREATE FUNCTION {name}({head}) RETURNS int LANGUAGE plpgsql AS $$ BEGIN {body}; RETURN 1; END $$"
 
 
@@ -17,7 +18,7 @@ def trigger_function(name: str, body: str) -> str:
     return f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; RETURN NEW; END $$"
 
 
-def by_flag(statement: str) -> str:
+def after_flag(statement: str) -> str:
     """Returns a body that stores its argument in the table `flag`, where implicitly called functions read it."""
     return f"UPDATE flag SET n = a; {statement}"
 
@@ -42,11 +43,11 @@ STATEFUL = {
                    function("by_trigger", "INSERT INTO watched VALUES (a)")],
     "by_default": [function("leave_by_flag", f"IF (SELECT n FROM flag) = 1 THEN {SET_MEM}; END IF", ""),
                    "CREATE TABLE filled (i int, n int DEFAULT leave_by_flag())",
-                   function("by_default", by_flag("INSERT INTO filled VALUES (1)"))],
+                   function("by_default", after_flag("INSERT INTO filled VALUES (1)"))],
     "by_view": ["CREATE VIEW leaving AS SELECT leave_by_flag() AS n",
-                function("by_view", by_flag("PERFORM n FROM leaving"))],
+                function("by_view", after_flag("PERFORM n FROM leaving"))],
     "by_domain": ["CREATE DOMAIN checked AS int CHECK (leave_by_flag() = value)",
-                  function("by_domain", by_flag("PERFORM 1::checked"))],
+                  function("by_domain", after_flag("PERFORM 1::checked"))],
     "by_operator": [function("leave_for", f"IF b = 1 THEN {SET_MEM}; END IF", "a int, b int"),
                     "CREATE OPERATOR @@@@ (FUNCTION = leave_for, LEFTARG = int, RIGHTARG = int)",
                     function("by_operator", "PERFORM 5 @@@@ a")],
@@ -60,16 +61,16 @@ STATEFUL = {
     "by_condition": ["CREATE TABLE conditional (n int)", trigger_function("nothing", "NEW.n := NEW.n"),
                      "CREATE TRIGGER t BEFORE INSERT ON conditional FOR EACH ROW WHEN (leave_by_flag() = 1)"
                      " EXECUTE FUNCTION nothing()",
-                     function("by_condition", by_flag("INSERT INTO conditional VALUES (a)"))],
+                     function("by_condition", after_flag("INSERT INTO conditional VALUES (a)"))],
     "by_domain_default": ["CREATE DOMAIN filling AS int DEFAULT leave_by_flag()",
                           "CREATE TABLE of_domain (i int, n filling)",
-                          function("by_domain_default", by_flag("INSERT INTO of_domain VALUES (a)"))],
+                          function("by_domain_default", after_flag("INSERT INTO of_domain VALUES (a)"))],
     "by_aggregate": [function("add_up", f"IF b = 1 THEN {SET_MEM}; END IF", "a int, b int"),
                      "CREATE AGGREGATE total(int) (SFUNC = add_up, STYPE = int)",
                      function("by_aggregate", "PERFORM total(a) FROM flag")],
     "by_argument": ["CREATE FUNCTION asking(a int DEFAULT leave_by_flag()) RETURNS int IMMUTABLE LANGUAGE sql"
                     " AS 'SELECT a'",
-                    function("by_argument", by_flag("PERFORM asking()"))],
+                    function("by_argument", after_flag("PERFORM asking()"))],
     "by_other_path": ["CREATE SCHEMA two", function("same", "NULL"),
                       function("two.same", f"IF a = 1 THEN {SET_MEM}; END IF"),
                       function("by_other_path", "PERFORM same(a)") + " SET search_path = two, public"],
@@ -107,11 +108,11 @@ def prepare(cluster):
         db.run(f"CREATE PROCEDURE leaving(a int) LANGUAGE plpgsql AS $$ BEGIN IF a = 1 THEN {SET_MEM}; END IF; END $$")
 
 
-def pooled_gate(cluster, **settings) -> Gate:
+def small_pool_proxy(cluster, **settings) -> Gate:
     return Gate(cluster, pool_mode="transaction", num_init_children=2, max_pool=1, worker_threads=1, **settings)
 
 
-def is_checked(cluster, client, call: str) -> bool:
+def causes_state_check(cluster, client, call: str) -> bool:
     """Returns whether a session state check follows any of five calls."""
     mark = cluster.primary.log.mark()
     for _ in range(5):
@@ -120,13 +121,13 @@ def is_checked(cluster, client, call: str) -> bool:
     return bool(cluster.primary.statements(mark, STATE_CHECK))
 
 
-def stays_checked(cluster, client, call: str) -> bool:
+def state_checks_continue(cluster, client, call: str) -> bool:
     """Returns whether the state checks continue after pgtorii has had time to analyze the function."""
-    return all(is_checked(cluster, client, call) for _ in range(20))
+    return all(causes_state_check(cluster, client, call) for _ in range(20))
 
 
-def wait_until_trusted(cluster, client, call: str) -> None:
-    harness.wait_until(lambda: not is_checked(cluster, client, call), f"no state check follows {call}")
+def wait_until_checks_stop(cluster, client, call: str) -> None:
+    harness.wait_until(lambda: not causes_state_check(cluster, client, call), f"no state check follows {call}")
 
 
 def test_state_that_a_function_leaves_only_on_a_later_call_is_found(cluster):
@@ -135,26 +136,27 @@ def test_state_that_a_function_leaves_only_on_a_later_call_is_found(cluster):
     calls += ["CALL leaving({})", "INSERT INTO watched VALUES ({})", "UPDATE parent SET n = {}",
               "UPDATE first SET n = {}"]
     for call in calls:
-        start = {"client_encoding": "LATIN1"} if "in_case" in call else {}  # so that its LISTEN pins
-        with pooled_gate(cluster) as gate, gate.wire(**start) as first, gate.wire(**start) as second:
-            assert stays_checked(cluster, first, call.format(0)), call
+        # in_case() runs LISTEN. A LATIN1 client cannot use the shared listening connection, so it keeps its own.
+        start = {"client_encoding": "LATIN1"} if "in_case" in call else {}
+        with small_pool_proxy(cluster) as gate, gate.wire(**start) as first, gate.wire(**start) as second:
+            assert state_checks_continue(cluster, first, call.format(0)), call
             assert not is_pinned(first, second, PRIMARY_PID), call
             assert not first.query(call.format(1)).error, call
             assert is_pinned(first, second, PRIMARY_PID), call
 
 
 def test_a_function_that_leaves_no_state_needs_no_state_check(cluster):
-    with pooled_gate(cluster) as gate, gate.wire() as client:
+    with small_pool_proxy(cluster) as gate, gate.wire() as client:
         for call in (*(f"SELECT {name}(1)" for name in STATELESS), "CALL plain(1)", "INSERT INTO logged VALUES (1)",
                      "SELECT n FROM counted"):
-            wait_until_trusted(cluster, client, call)
+            wait_until_checks_stop(cluster, client, call)
         # A statement that also calls a stateful function is still checked.
-        assert stays_checked(cluster, client, "SELECT setting(0), writing(1)")
+        assert state_checks_continue(cluster, client, "SELECT setting(0), writing(1)")
         changed = STATELESS["reading"][0].replace("CREATE", "CREATE OR REPLACE").replace(
             "PERFORM", f"{SET_MEM}; PERFORM")
         client.query(changed)
-        assert stays_checked(cluster, client, "SELECT reading(1)")
-    with pooled_gate(cluster, pin_unknown_functions="pin") as gate, gate.wire() as first, gate.wire() as second:
+        assert state_checks_continue(cluster, client, "SELECT reading(1)")
+    with small_pool_proxy(cluster, pin_unknown_functions="pin") as gate, gate.wire() as first, gate.wire() as second:
         first.query("SELECT writing(1)")
         assert is_pinned(first, second, PRIMARY_PID)
 
@@ -198,16 +200,16 @@ def test_a_function_replaced_in_the_transaction_is_no_longer_trusted(cluster):
 
 
 def test_lastval_works_although_no_earlier_session_has_called_it(cluster):
-    with pooled_gate(cluster) as gate, gate.wire() as first, gate.wire() as second, gate.wire() as third:
-        wait_until_trusted(cluster, first, "SELECT writing(1)")
+    with small_pool_proxy(cluster) as gate, gate.wire() as first, gate.wire() as second, gate.wire() as third:
+        wait_until_checks_stop(cluster, first, "SELECT writing(1)")
         for client in (first, second) * 50 + (third,):
             assert not client.query("SELECT writing(1)").error
         assert not third.query("SELECT lastval()").error
 
 
 def test_sequence_values_of_analyzed_functions_stay_with_their_session(cluster):
-    with pooled_gate(cluster) as gate, gate.wire() as first, gate.wire() as second:
-        wait_until_trusted(cluster, first, "SELECT writing(1)")
+    with small_pool_proxy(cluster) as gate, gate.wire() as first, gate.wire() as second:
+        wait_until_checks_stop(cluster, first, "SELECT writing(1)")
         harness.wait_until(lambda: not is_pinned(first, second, PRIMARY_PID), "the connection is shared")
         first.query("SELECT writing(1)")
         assert second.query("SELECT lastval()").error["C"] == "55000"

@@ -16,7 +16,7 @@ def cpu_nanoseconds(gate) -> int:
 
 
 def cost_of_a_waiter(gate, count: int) -> float:
-    """Each client gets its notice. Then half of them disconnect, and the others time out."""
+    """Returns pgtorii's CPU nanoseconds per client that waits for the pool. Half disconnect, and half time out."""
     clients = [gate.wire() for _ in range(count)]
     before = cpu_nanoseconds(gate)
     for each in clients:

@@ -11,15 +11,15 @@ from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER_TABLE, NO_CATALOG_CHECKS
 STANDBYS = 1
 prepare = stages.prepare
 
-LONG, LONGER, STREAMED = 70_000, 1_000_000, 6_000_000  # bytes
+LONG, LONGER, STREAMED = 70_000, 1_000_000, 6_000_000  # statement sizes in bytes; the last is forwarded in pieces
 TABLES = COUNTER_TABLE + "CREATE TABLE notes (v text);"
 
 
-def insert(size: int) -> str:
+def long_insert(size: int) -> str:
     return f"INSERT INTO notes VALUES ('{'x' * size}')"
 
 
-def select(size: int, column: str = "v") -> str:
+def long_select(size: int, column: str = "v") -> str:
     return f"SELECT {column} FROM t WHERE v IN (1{',1000000' * (size // 8)})"
 
 
@@ -34,12 +34,12 @@ def test_a_long_statement_pins_nothing(cluster):
         expect(other, "SELECT count(*) FROM notes", "1")
 
     play(cluster, run_case, TRANSACTIONS, {
-        "Parse of 70 kB": (wire.ask(insert(LONG)),),
-        "Parse of 1 MB": (wire.ask(insert(LONGER)),),
-        "a transaction of 70 kB": (f"BEGIN; {insert(LONG)}; COMMIT",),
-        "a transaction of 1 MB": (f"BEGIN; {insert(LONGER)}; COMMIT",),
-        "a transaction of 6 MB": (f"BEGIN; {insert(STREAMED)}; COMMIT",),
-        "a Query of 6 MB": (insert(STREAMED),),
+        "Parse of 70 kB": (wire.ask(long_insert(LONG)),),
+        "Parse of 1 MB": (wire.ask(long_insert(LONGER)),),
+        "a transaction of 70 kB": (f"BEGIN; {long_insert(LONG)}; COMMIT",),
+        "a transaction of 1 MB": (f"BEGIN; {long_insert(LONGER)}; COMMIT",),
+        "a transaction of 6 MB": (f"BEGIN; {long_insert(STREAMED)}; COMMIT",),
+        "a Query of 6 MB": (long_insert(STREAMED),),
     }, worker_threads=1, **NO_CATALOG_CHECKS)
 
 
@@ -48,7 +48,7 @@ def test_a_long_prepared_statement_follows_its_client_to_another_connection(clus
         stage.define(TABLES)
         client, other = stage.client(), stage.client()
         execution = wire.bind(statement="long") + wire.execute() + wire.SYNC
-        run(client, wire.parse(insert(size), "long") + execution)
+        run(client, wire.parse(long_insert(size), "long") + execution)
         assert not is_pinned(client, other, ON_PRIMARY + "SELECT pg_backend_pid() + 0"), \
             other.query("SHOW POOL_PINS").rows
         run(other, "BEGIN", "UPDATE t SET v = 2")
@@ -65,24 +65,24 @@ def test_a_long_statement_goes_to_the_primary_and_adds_no_statement(cluster):
         client, reader = stage.client(), stage.client()
         cost = meter.steady_cost(lambda: (meter.run(client, request, READ), meter.run(reader, READ)), times=2)
         assert not cost.statements and not cost.connections, cost
-        expect(client, select(LONG, "inet_server_port()"), str(cluster.primary.port))
-        expect(client, select(0, "inet_server_port()"), str(cluster.standbys[0].port))
+        expect(client, long_select(LONG, "inet_server_port()"), str(cluster.primary.port))
+        expect(client, long_select(0, "inet_server_port()"), str(cluster.standbys[0].port))
 
-    play(cluster, run_case, UNCACHED, {"a SELECT of 70 kB": (select(LONG),)}, variants={
-        "an INSERT of 70 kB": (insert(LONG),),
-        "an INSERT of 1 MB": (insert(LONGER),),
-        "Parse of 1 MB": ((insert(LONGER),),),
-        "Parse of 70 kB": ((select(LONG),),)})
+    play(cluster, run_case, UNCACHED, {"a SELECT of 70 kB": (long_select(LONG),)}, variants={
+        "an INSERT of 70 kB": (long_insert(LONG),),
+        "an INSERT of 1 MB": (long_insert(LONGER),),
+        "Parse of 1 MB": ((long_insert(LONGER),),),
+        "Parse of 70 kB": ((long_select(LONG),),)})
 
 
 def test_statements_up_to_a_large_analyze_bytes_max_are_analyzed(cluster):
     def run_case(stage):
         stage.define(TABLES)
         client = stage.client()
-        expect(client, select(LONGER, "inet_server_port()"), str(cluster.standbys[0].port))
-        run(client, insert(0))
+        expect(client, long_select(LONGER, "inet_server_port()"), str(cluster.standbys[0].port))
+        run(client, long_insert(0))
         stage.warm_up(client, READ)
-        run(client, insert(LONGER), "INSERT INTO notes VALUES ('x')" + ",('xxxxx')" * (LONGER // 10))
+        run(client, long_insert(LONGER), "INSERT INTO notes VALUES ('x')" + ",('xxxxx')" * (LONGER // 10))
         assert stage.is_hit(client, READ), "the cached result has ended"
 
     play(cluster, run_case, CACHED, analyze_bytes_max="16MB", **NO_CATALOG_CHECKS)
@@ -97,7 +97,7 @@ def test_a_streamed_statement_repeats_no_lookup(cluster):
         meter = Meter(stage)
         client, reader = stage.client(), stage.client(user="app")
         meter.run(reader, READ)
-        meter.run(client, insert(STREAMED), "SELECT 1")
+        meter.run(client, long_insert(STREAMED), "SELECT 1")
         with meter.counting() as cost:
             meter.run(reader, READ)
         assert not cost.statements, cost
@@ -110,20 +110,20 @@ def test_cached_results_survive_long_statements(cluster):
         stage.define(TABLES)
         run(stage.direct(database="other"), stages.DROP_ALL + TABLES)
         reader, client = stage.client(), stage.client(database=database)
-        run(client, select(0), insert(0))
+        run(client, long_select(0), long_insert(0))
         stages.wait_for_catalog(client)
         stage.warm_up(reader, READ)
         run(client, request)
         assert stage.is_hit(reader, READ), "the cached result has ended"
 
     play(cluster, run_case, CACHED, variants={
-        "a SELECT of 70 kB": ("postgres", select(LONG)),
-        "Parse of 70 kB": ("postgres", (select(LONG),)),
-        "a SELECT of 1 MB": ("postgres", select(LONGER)),
-        "an INSERT into another table": ("postgres", insert(LONG)),
+        "a SELECT of 70 kB": ("postgres", long_select(LONG)),
+        "Parse of 70 kB": ("postgres", (long_select(LONG),)),
+        "a SELECT of 1 MB": ("postgres", long_select(LONGER)),
+        "an INSERT into another table": ("postgres", long_insert(LONG)),
         "a parameter of 6 MB": ("postgres", ("INSERT INTO notes VALUES ($1)", "x" * STREAMED)),
-        "a SELECT in another database": ("other", select(LONG)),
-        "an INSERT of 6 MB in another database": ("other", insert(STREAMED)),
+        "a SELECT in another database": ("other", long_select(LONG)),
+        "an INSERT of 6 MB in another database": ("other", long_insert(STREAMED)),
     }, **NO_CATALOG_CHECKS)
 
 
@@ -139,15 +139,15 @@ def test_effects_at_the_end_of_a_long_statement_are_noticed(cluster):
 
 def test_distinct_batches_take_bounded_memory(cluster):
     def run_case(stage, statements, messages):
-        def send(numbers):
+        def send_batches(numbers):
             for number in numbers:
                 run(client, f"INSERT INTO t AS t{number} VALUES ({number});" * statements)
 
         stage.define(COUNTER_TABLE)
         client = stage.client()
-        send(range(50))
+        send_batches(range(50))
         before = stage.gate.rss()
-        send(range(50, messages))
+        send_batches(range(50, messages))
         growth = stage.gate.rss() - before
         assert growth < 6 << 20, f"memory has grown by {growth >> 20} MB"
 

@@ -23,7 +23,7 @@ def prepare(cluster):
 
 
 @contextlib.contextmanager
-def changed(cluster, change: str, undo: str):
+def temporary_change(cluster, change: str, undo: str):
     cluster.run(change)
     try:
         yield
@@ -38,7 +38,7 @@ def login_trigger(cluster, run=None):
         try:
             yield
         finally:
-            # The standby refuses logins from the DROP until a login at the primary has cleared the flag.
+            # The standby refuses logins from the DROP until a login at the primary has cleared dathasloginevt.
             primary.run("DROP EVENT TRIGGER welcome")
             cluster.primary.session().close()
             primary.run("SELECT pg_switch_wal()")
@@ -46,22 +46,22 @@ def login_trigger(cluster, run=None):
                                "the standby has replayed that")
 
 
-def process_of(gate: Gate, **startup) -> str:
+def backend_pid_of_login(gate: Gate, **startup) -> str:
     """The server process of a client that leaves at once."""
     with gate.wire(user="app", **startup) as client:
         return client.query(ON_PRIMARY + "SELECT pg_backend_pid() + 0").one
 
 
-def is_pooled(gate: Gate, **startup) -> bool:
-    return len({process_of(gate, **startup) for _ in range(6)}) < 6
+def reuses_connections(gate: Gate, **startup) -> bool:
+    return len({backend_pid_of_login(gate, **startup) for _ in range(6)}) < 6
 
 
 def test_a_pool_notices_when_a_login_trigger_is_created_and_dropped(cluster):
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, memory_cache_enabled="on", min_pool_size=1, auth_cache_expire=1) as gate:
-            process_of(gate, application_name="early")
+            backend_pid_of_login(gate, application_name="early")
             with login_trigger(cluster):
-                harness.wait_until(lambda: process_of(gate, application_name="early")
+                harness.wait_until(lambda: backend_pid_of_login(gate, application_name="early")
                                    and TRIGGER_MESSAGE in gate.log.since(),
                                    "the pool knows the trigger")
                 for name in ("one", "two", "three"):
@@ -70,9 +70,10 @@ def test_a_pool_notices_when_a_login_trigger_is_created_and_dropped(cluster):
                             assert client.query(where + "SELECT current_setting('app.name', true)").one == name, mode
                         assert {client.query("SELECT v FROM t").one for _ in range(10)} == {"1"}
                         assert client.query("SHOW POOL_CACHE").rows[0][0] == "0"
-                assert not is_pooled(gate, application_name="early")
+                assert not reuses_connections(gate, application_name="early")
                 assert gate.log.since().count(TRIGGER_MESSAGE) == 1
-            harness.wait_until(lambda: is_pooled(gate, application_name="early"), "connections are pooled again")
+            harness.wait_until(lambda: reuses_connections(gate, application_name="early"),
+                               "connections are pooled again")
 
 
 def test_a_trigger_created_through_pgtorii_fires_for_the_next_login(cluster):
@@ -84,11 +85,11 @@ def test_a_trigger_created_through_pgtorii_fires_for_the_next_login(cluster):
 
 
 def test_a_login_trigger_is_noticed_for_a_user_that_cannot_read_pg_database(cluster):
-    with changed(cluster, "REVOKE SELECT ON pg_database FROM PUBLIC", "GRANT SELECT ON pg_database TO PUBLIC"):
+    with temporary_change(cluster, "REVOKE SELECT ON pg_database FROM PUBLIC", "GRANT SELECT ON pg_database TO PUBLIC"):
         with Gate(cluster) as gate:
-            assert is_pooled(gate)
+            assert reuses_connections(gate)
         with login_trigger(cluster), Gate(cluster) as gate:
-            assert not is_pooled(gate)
+            assert not reuses_connections(gate)
 
 
 def test_check_names_the_databases_with_a_trigger(cluster):
@@ -100,8 +101,9 @@ def test_a_client_that_needs_a_new_connection_receives_its_parameters(cluster):
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, load_balance_mode="off") as gate, gate.wire(user="app") as old:
             old.query("BEGIN; SELECT 1")
-            with changed(cluster, "ALTER ROLE app SET TimeZone = 'Asia/Tokyo'", "ALTER ROLE app RESET TimeZone"):
+            with temporary_change(cluster, "ALTER ROLE app SET TimeZone = 'Asia/Tokyo'",
+                                  "ALTER ROLE app RESET TimeZone"):
                 for _ in range(3):
                     with gate.wire(user="app") as client:
                         assert client.parameters["TimeZone"] == client.query("SHOW TimeZone").one == "Asia/Tokyo"
-                    old.query("COMMIT")  # its connection serves no new client
+                    old.query("COMMIT")  # frees a connection with the old TimeZone, which no new client may get

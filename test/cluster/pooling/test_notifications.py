@@ -15,7 +15,7 @@ from scenario import PCP_DONE, scenario
 from wire import FLUSH, SYNC, bind, execute, parse, query
 
 STANDBYS = 1
-POOL = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1, "worker_threads": 3}
+SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1, "worker_threads": 3}
 IS_LISTENER = "application_name = 'pgtorii listener'"
 LISTENER_PID = f"SELECT pid FROM pg_stat_activity WHERE {IS_LISTENER}"
 CHANNELS = "SELECT pg_listening_channels()"
@@ -46,18 +46,20 @@ def receive_until(client: wire.Wire, last: str) -> list[wire.Message]:
         found.append(message)
 
 
-def pins(gate) -> list[str]:
+def pin_reasons(gate) -> list[str]:
+    """Returns the reasons why sessions are pinned to their server connections."""
     with gate.wire() as client:
         return [row[4] for row in client.query("SHOW POOL_PINS").rows]
 
 
-def wait_until_shared(gate) -> None:
-    harness.wait_until(lambda: not pins(gate), "no session is pinned")
+def wait_until_unpinned(gate) -> None:
+    harness.wait_until(lambda: not pin_reasons(gate), "no session is pinned")
 
 
 def listen(gate, client: wire.Wire, sql: str = "LISTEN a") -> None:
+    """Runs LISTEN, and waits until the shared listening connection has taken over the channel."""
     assert not client.query(sql).error
-    wait_until_shared(gate)
+    wait_until_unpinned(gate)
 
 
 @contextlib.contextmanager
@@ -101,7 +103,7 @@ SCRIPTS = (
 )
 
 
-def play(client: wire.Wire, sender: harness.Session, requests: list[bytes], settle) -> tuple[list, list]:
+def run_script(client: wire.Wire, sender: harness.Session, requests: list[bytes], settle) -> tuple[list, list]:
     """Notifies all channels after each request. Returns the replies with the client's own notifications in their
     places, and all notifications in their order."""
     replies, notifications = [], []
@@ -125,56 +127,58 @@ def play(client: wire.Wire, sender: harness.Session, requests: list[bytes], sett
     return replies, notifications
 
 
-def compare(cluster, gate, requests: list[bytes], settle) -> None:
+def compare_with_direct(cluster, gate, requests: list[bytes], settle) -> None:
     with wire.Wire(cluster.primary.port).log_in(user="postgres", database="twin") as direct, \
             cluster.primary.session(dbname="twin") as sender:
-        expected = play(direct, sender, requests, lambda: None)
+        expected = run_script(direct, sender, requests, lambda: None)
     with gate.wire() as client, cluster.primary.session() as sender:
-        found = play(client, sender, requests, settle)
+        found = run_script(client, sender, requests, settle)
     assert found == expected, (requests, found, expected)
 
 
-def encoded(step: str | bytes, is_extended: bool) -> bytes:
+def as_request(step: str | bytes, is_extended: bool) -> bytes:
     if isinstance(step, bytes):
         return step
     return wire.ask(step) if is_extended and ";" not in step else query(step)
 
 
 def test_scripts_match_a_direct_connection(cluster):
-    with Gate(cluster, **POOL) as gate:
+    with Gate(cluster, **SMALL_POOL) as gate:
         for script in SCRIPTS:
             for is_extended in (False, True):
-                compare(cluster, gate, [encoded(each, is_extended) for each in script], lambda: wait_until_shared(gate))
+                compare_with_direct(cluster, gate, [as_request(each, is_extended) for each in script],
+                                    lambda: wait_until_unpinned(gate))
 
 
 def test_random_sessions_match_a_direct_connection(cluster):
     texts = [each for script in SCRIPTS for each in script if isinstance(each, str)]
     first = int(os.environ.get("PGTORII_SEED", "0"))
-    with Gate(cluster, **POOL, memory_cache_enabled="on") as gate:
+    with Gate(cluster, **SMALL_POOL, memory_cache_enabled="on") as gate:
         for seed in range(first, first + int(os.environ.get("PGTORII_SCRIPTS", "6"))):
             rng = random.Random(seed)
-            requests = [encoded(rng.choice(texts), rng.random() < 0.5) for _ in range(25)]
-            compare(cluster, gate, requests, lambda rng=rng: rng.random() < 0.5 and wait_until_shared(gate))
+            requests = [as_request(rng.choice(texts), rng.random() < 0.5) for _ in range(25)]
+            compare_with_direct(cluster, gate, requests,
+                                lambda rng=rng: rng.random() < 0.5 and wait_until_unpinned(gate))
 
 
 def test_busy_listeners_get_each_notification_once(cluster):
     """There are more clients than connections, so the channels move between connections at almost every request."""
     work = (["BEGIN", "DELETE FROM jobs", "COMMIT"], ["TABLE jobs"], ["LISTEN b"], ["UNLISTEN b"], ["SELECT run('')"],
             ["SELECT pg_advisory_lock_shared(1)", "SELECT 1", "SELECT pg_advisory_unlock_all()"])
-    with Gate(cluster, **POOL) as gate, contextlib.ExitStack() as stack:
+    with Gate(cluster, **SMALL_POOL) as gate, contextlib.ExitStack() as stack:
         clients = [stack.enter_context(gate.wire()) for _ in range(6)]
         for client in clients:
             listen(gate, client)
 
-        def run(number: int) -> list[str]:
+        def run_client(number: int) -> list[str]:
             rng = random.Random(number)
-            answers = [clients[number].ask(encoded(sql, number % 2 == 0))
+            answers = [clients[number].ask(as_request(sql, number % 2 == 0))
                        for _ in range(40) for sql in rng.choice(work)]
             assert not [each.error for each in answers if each.error]
             return payloads(message for each in answers for message in each.messages)
 
         with numbered_notifications(cluster.primary.session(), 0) as sent, ThreadPoolExecutor(6) as threads:
-            received = list(threads.map(run, range(6)))
+            received = list(threads.map(run_client, range(6)))
         for client, early in zip(clients, received, strict=True):
             assert early and early + payloads(receive_until(client, "end")) == sent
 
@@ -185,7 +189,7 @@ def test_each_database_has_one_connection_while_it_has_listeners(cluster):
     def wait_for_count(count: int) -> None:
         harness.wait_until(lambda: cluster.primary.count_backends(IS_LISTENER) == count, f"{count} connections")
 
-    with Gate(cluster, **POOL | {"pool_mode": "statement"}) as gate, gate.wire() as first, gate.wire() as second:
+    with Gate(cluster, **SMALL_POOL | {"pool_mode": "statement"}) as gate, gate.wire() as first, gate.wire() as second:
         with gate.wire(database="twin") as other:
             for client in (first, second, other):
                 listen(gate, client)
@@ -201,7 +205,7 @@ def test_each_database_has_one_connection_while_it_has_listeners(cluster):
 
 
 def test_plain_reads_do_not_move_the_channels(cluster):
-    with Gate(cluster, **POOL, weights=(1, 0)) as gate, gate.wire() as client:
+    with Gate(cluster, **SMALL_POOL, weights=(1, 0)) as gate, gate.wire() as client:
         listen(gate, client)
         mark = cluster.primary.log.mark()
         for sql in ("SELECT 1", "", "SHOW work_mem"):
@@ -215,23 +219,23 @@ def test_listeners_stay_pinned_while_the_listening_connection_cannot_log_in(clus
     cluster.run("CREATE ROLE known LOGIN PASSWORD 'right' CONNECTION LIMIT 1;"
                 "CREATE ROLE unknown LOGIN PASSWORD 'right'")
     cluster.primary.write_hba("host all known,unknown 127.0.0.1/32 scram-sha-256")
-    with Gate(cluster, **POOL | {"max_pool": 4}, pool_passwd="pool_passwd",
+    with Gate(cluster, **SMALL_POOL | {"max_pool": 4}, pool_passwd="pool_passwd",
               files={"pool_passwd": "known:TEXTright\n"}) as gate, \
             wire.Wire(gate.port) as known, wire.Wire(gate.port) as unknown:
         for user, client in (("known", known), ("unknown", unknown)):
             assert client.prove("right", user=user, database="postgres").status == "I"
             assert client.query("LISTEN a").tags == ["LISTEN"]
         gate.log.wait_for('listening connection to database "postgres" on server 0 failed')
-        assert "LISTEN" in pins(gate)
+        assert "LISTEN" in pin_reasons(gate)
         with numbered_notifications(cluster.primary.session(), 0.005) as sent:
             cluster.primary.run("ALTER ROLE known CONNECTION LIMIT -1")
-            harness.wait_until(lambda: pins(gate) == ["pgtorii does not know the password"], "the next attempt")
+            harness.wait_until(lambda: pin_reasons(gate) == ["pgtorii does not know the password"], "the next attempt")
         for client in (known, unknown):
             assert payloads(receive_until(client, "end")) == sent
 
 
 def test_listeners_that_cannot_share_a_connection_stay_pinned_and_are_logged(cluster):
-    with Gate(cluster, **POOL) as gate, gate.wire() as latin, gate.wire() as many, gate.wire() as first, \
+    with Gate(cluster, **SMALL_POOL) as gate, gate.wire() as latin, gate.wire() as many, gate.wire() as first, \
             gate.wire() as second:
         listen(gate, latin)
         latin.query("SET client_encoding = LATIN1")
@@ -246,7 +250,7 @@ def test_listeners_that_cannot_share_a_connection_stay_pinned_and_are_logged(clu
 
 
 def test_a_lost_pooled_connection_costs_no_notification(cluster):
-    with Gate(cluster, **POOL) as gate, gate.wire(application_name="mine") as client:
+    with Gate(cluster, **SMALL_POOL) as gate, gate.wire(application_name="mine") as client:
         listen(gate, client)
         cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE application_name = 'mine'")
         cluster.primary.run("NOTIFY a, '1'")
@@ -254,7 +258,7 @@ def test_a_lost_pooled_connection_costs_no_notification(cluster):
 
 
 def test_a_failed_marker_notification_fails_the_request(cluster):
-    with Gate(cluster, **POOL) as gate, gate.wire(options="-c lock_timeout=50") as client, \
+    with Gate(cluster, **SMALL_POOL) as gate, gate.wire(options="-c lock_timeout=50") as client, \
             wire.Wire(cluster.primary.port).log_in(user="postgres", database="postgres") as blocker:
         listen(gate, client)
         # A commit that waits for a standby holds the lock of the notification queue.
@@ -273,7 +277,7 @@ def test_a_failed_marker_notification_fails_the_request(cluster):
 
 
 def test_a_lost_listening_connection_ends_its_listeners(cluster):
-    with Gate(cluster, **POOL) as gate, gate.wire() as idle, gate.wire() as busy:
+    with Gate(cluster, **SMALL_POOL) as gate, gate.wire() as idle, gate.wire() as busy:
         for client in (idle, busy):
             listen(gate, client)
         busy.query("BEGIN")
@@ -281,13 +285,13 @@ def test_a_lost_listening_connection_ends_its_listeners(cluster):
         assert idle.answer().error["C"] == "57P01" and idle.is_closed()
         cluster.primary.run("NOTIFY a, '1'")
         assert payloads(busy.query("COMMIT").messages) == ["1"]
-        wait_until_shared(gate)
+        wait_until_unpinned(gate)
         cluster.primary.run("NOTIFY a, '2'")
         assert payloads([busy.read()]) == ["2"]
 
 
 def test_a_client_that_does_not_read_is_disconnected(cluster):
-    with Gate(cluster, **POOL) as gate, gate.wire() as stalled, gate.wire() as reader:
+    with Gate(cluster, **SMALL_POOL) as gate, gate.wire() as stalled, gate.wire() as reader:
         for client in (stalled, reader):
             listen(gate, client)
         for megabytes in range(7, 100, 7):
@@ -305,20 +309,20 @@ def test_a_client_that_does_not_read_is_disconnected(cluster):
 def test_a_thousand_listeners_on_five_connections_survive_switchovers():
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    with scenario(**POOL | {"num_init_children": 5}) as (servers, gate), contextlib.ExitStack() as stack:
+    with scenario(**SMALL_POOL | {"num_init_children": 5}) as (servers, gate), contextlib.ExitStack() as stack:
         clients = [stack.enter_context(gate.wire()) for _ in range(1000)]
         for number, client in enumerate(clients):
-            assert client.ask(encoded("LISTEN a", number % 2 == 0)).tags == ["LISTEN"]
+            assert client.ask(as_request("LISTEN a", number % 2 == 0)).tags == ["LISTEN"]
         worker, early, stop = clients.pop(), [], threading.Event()
 
-        def work():
+        def run_transactions():
             while not stop.wait(0.002):
                 for sql in ("BEGIN", "NOTIFY b", "COMMIT", "SELECT 1"):
                     answer = worker.query(sql)
                     assert not answer.error, answer.error
                     early.extend(payloads(answer.messages))
 
-        def switch():
+        def switch_over_twice():
             try:
                 for node in (1, 2):
                     assert gate.ask("J", node) == PCP_DONE
@@ -330,7 +334,7 @@ def test_a_thousand_listeners_on_five_connections_survive_switchovers():
 
         with numbered_notifications(gate.session(), 0.02) as sent:
             harness.wait_until(lambda: len(sent) >= 10, "the first notifications")
-            harness.run_in_parallel(work, switch)
+            harness.run_in_parallel(run_transactions, switch_over_twice)
         assert early + payloads(receive_until(worker, "end")) == sent
         for client in clients:
             assert payloads(receive_until(client, "end")) == sent
@@ -338,7 +342,7 @@ def test_a_thousand_listeners_on_five_connections_survive_switchovers():
 
 def test_a_listener_survives_canceled_and_completed_switchovers_but_not_a_failover():
     """The listening connection lags when each switchover begins, and a writer waits for the switchover to end."""
-    with scenario(**POOL) as (servers, gate), gate.wire() as client, gate.wire() as sender:
+    with scenario(**SMALL_POOL) as (servers, gate), gate.wire() as client, gate.wire() as sender:
         listen(gate, client)
         for candidate, is_canceled in ((2, True), (1, False)):
             with ThreadPoolExecutor(1) as threads, harness.stalled(servers[0].one(LISTENER_PID)):

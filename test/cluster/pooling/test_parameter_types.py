@@ -14,11 +14,11 @@ BINARY_VALUES = {"int": struct.pack("!i", 1999), "real": struct.pack("!f", 1999)
 ONE_CONNECTION = {"one connection": {"pool_mode": "transaction", "num_init_children": 1, "worker_threads": 1}}
 
 
-def described(sql: str, name: str) -> bytes:
+def parse_describe(sql: str, name: str) -> bytes:
     return wire.parse(sql, name) + wire.describe_statement(name) + wire.SYNC
 
 
-def execution(name: str, *values: bytes | str) -> bytes:
+def bind_execute(name: str, *values: bytes | str) -> bytes:
     return wire.bind(*values, statement=name) + wire.execute() + wire.SYNC
 
 
@@ -28,22 +28,22 @@ def test_preparing_again_keeps_the_parameter_types(cluster):
         client, other = stage.client(), stage.client()
         run(client, preparation)
         run(other, f"ALTER TABLE p ALTER v TYPE {new}", "TRUNCATE p", "DEALLOCATE ALL")
-        run(client, execution(name, BINARY_VALUES[old]))
+        run(client, bind_execute(name, BINARY_VALUES[old]))
         assert stage.oracle("TABLE p") == "1999"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION, {
-        "described": ("s", described(INSERT, "s")),
-        "a wider type": ("s", described(INSERT, "s"), "int", "bigint"),
-        "eight bytes": ("s", described(INSERT, "s"), "bigint", "float8"),
+        "described": ("s", parse_describe(INSERT, "s")),
+        "a wider type": ("s", parse_describe(INSERT, "s"), "int", "bigint"),
+        "eight bytes": ("s", parse_describe(INSERT, "s"), "bigint", "float8"),
         "not described": ("s", wire.parse(INSERT, "s") + wire.SYNC),
         "declared as unspecified": ("s", wire.parse(INSERT, "s", (0,)) + wire.SYNC),
         "declared as unknown": ("s", wire.parse(INSERT, "s", (705,)) + wire.SYNC),
-        "executed at once": ("s", wire.parse(INSERT, "s") + execution("s", "1")),
-        "with a result": ("s", described(INSERT + " RETURNING 1", "s")),
+        "executed at once": ("s", wire.parse(INSERT, "s") + bind_execute("s", "1")),
+        "with a result": ("s", parse_describe(INSERT + " RETURNING 1", "s")),
         "after a Flush": ("s", wire.parse("DELETE FROM p") + wire.FLUSH + wire.parse(INSERT, "s") + wire.SYNC),
-        "unnamed": ("", described(INSERT, "")),
+        "unnamed": ("", parse_describe(INSERT, "")),
         "unnamed and not described": ("", wire.parse(INSERT) + wire.SYNC),
-        "unnamed and executed at once": ("", wire.parse(INSERT) + execution("", BINARY_VALUES["int"])),
+        "unnamed and executed at once": ("", wire.parse(INSERT) + bind_execute("", BINARY_VALUES["int"])),
         "PREPARE": ("s", f"PREPARE s AS {INSERT}"),
         "PREPARE with a result": ("s", f"PREPARE s AS {INSERT} RETURNING 1"),
         "PREPARE with the type": ("s", f"PREPARE s (int) AS {INSERT}"),
@@ -63,7 +63,7 @@ def test_a_client_does_not_notice_how_the_types_of_prepare_are_learned(cluster):
         assert ask(client, "SELECT 1").kinds == "TDCZ"
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
         expect(client, "EXECUTE s (1999)", "1")
-        expect(client, execution("s", BINARY_VALUES["int"]), "1")
+        expect(client, bind_execute("s", BINARY_VALUES["int"]), "1")
         run(other, "DEALLOCATE ALL")
         expect(client, "EXECUTE s (1999)", "1")
         expect(client, "EXECUTE gone (1)", "42P01")
@@ -76,12 +76,12 @@ def test_equal_texts_with_different_types_stay_apart(cluster):
         stage.define("CREATE TABLE p (v int)")
         old, new = stage.client(), stage.client()
         for client in (old, new):
-            run(client, described(INSERT, name), execution(name, BINARY_VALUES["int"]))
-        stage.define("ALTER TABLE p ALTER v TYPE real")  # pgtorii does not see this
-        run(new, wire.close_statement(name) + described(INSERT, name))
+            run(client, parse_describe(INSERT, name), bind_execute(name, BINARY_VALUES["int"]))
+        stage.define("ALTER TABLE p ALTER v TYPE real")  # on a direct connection, unnoticed by pgtorii
+        run(new, wire.close_statement(name) + parse_describe(INSERT, name))
         for _ in range(2):
-            run(old, execution(name, BINARY_VALUES["int"]))
-            run(new, execution(name, BINARY_VALUES["real"]))
+            run(old, bind_execute(name, BINARY_VALUES["int"]))
+            run(new, bind_execute(name, BINARY_VALUES["real"]))
         assert stage.oracle("SELECT v, count(*) FROM p GROUP BY v") == "1999,6"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION, {"named": ("s",), "unnamed": ("",)}, catalog_check_interval="1h")
@@ -91,10 +91,11 @@ def test_the_types_follow_a_statement_to_another_server(cluster):
     def run_case(stage: Stage) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client = stage.client()
-        run(client, described("SELECT count(*) FROM p WHERE v = $1", "s"), "BEGIN", "ALTER TABLE p ALTER v TYPE real")
-        expect(client, execution("s", BINARY_VALUES["int"]), "1")
+        run(client, parse_describe("SELECT count(*) FROM p WHERE v = $1", "s"), "BEGIN",
+            "ALTER TABLE p ALTER v TYPE real")
+        expect(client, bind_execute("s", BINARY_VALUES["int"]), "1")
         run(client, "COMMIT")
-        expect(client, execution("s", BINARY_VALUES["int"]), "1")
+        expect(client, bind_execute("s", BINARY_VALUES["int"]), "1")
 
     play(cluster, run_case, DIRECT | SESSIONS | TRANSACTIONS)
 
@@ -107,7 +108,7 @@ def test_a_binary_value_after_a_replay_for_text_has_the_original_type(cluster):
         client, other = stage.client(), stage.client()
         run(client, preparation)
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
-        run(client, execution("s", "1999", ""), execution("s", BINARY_VALUES["int"], padding))
+        run(client, bind_execute("s", "1999", ""), bind_execute("s", BINARY_VALUES["int"], padding))
         assert stage.oracle("SELECT v, count(*) FROM p GROUP BY v") == "1999,2"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION,
@@ -121,7 +122,7 @@ def test_text_values_do_not_keep_the_types_of_a_lagging_standby(cluster):
         standby.pause_replay()
         try:
             run(stage.client(), "SET synchronous_commit = local", "ALTER TABLE p ALTER v TYPE text")
-            read = execution("s", "1999")
+            read = bind_execute("s", "1999")
             expect(client, wire.parse("SELECT inet_server_port() FROM p WHERE v = $1", "s") + read, str(standby.port))
             run(client, "BEGIN", "INSERT INTO p VALUES ('x')")
             expect(client, read, str(cluster.primary.port))
@@ -135,7 +136,7 @@ def test_the_cache_distinguishes_equal_bytes_of_different_types(cluster):
     def run_case(stage: Stage, describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         old, new = stage.client(), stage.client()
-        read = execution("s", BINARY_VALUES["int"])
+        read = bind_execute("s", BINARY_VALUES["int"])
         first = wire.parse("SELECT count(*) FROM p WHERE v = $1", "s") + describing + read
         for _ in range(stages.READ_COUNT):
             run(stage.client(), first)
@@ -173,7 +174,7 @@ def test_thousands_of_parameters_keep_their_types(cluster):
         preparation = wire.parse(f"{ON_PRIMARY}SELECT count(*) FROM p WHERE v IN ({parameters})", "s")
         assert ask(client, preparation + wire.SYNC).kinds == "1Z"
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
-        expect(client, execution("s", *[BINARY_VALUES["int"]] * count), "1")
+        expect(client, bind_execute("s", *[BINARY_VALUES["int"]] * count), "1")
 
     play(cluster, run_case, DIRECT | TRANSACTIONS, {"buffered": (3000,), "streamed": (9000,)}, worker_threads=1)
 
@@ -182,10 +183,11 @@ def test_a_changed_result_type_is_reported_on_the_second_server(cluster):
     def run_case(stage: Stage, *describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client = stage.client()
-        run(client, *describing, execution("s"), "ALTER TABLE p ALTER v TYPE real")
+        run(client, *describing, bind_execute("s"), "ALTER TABLE p ALTER v TYPE real")
         run(client, "BEGIN", "DELETE FROM p WHERE false")
-        expect(client, execution("s"), "0A000")
+        expect(client, bind_execute("s"), "0A000")
 
     portal = wire.bind(statement="s") + wire.describe_portal() + wire.execute() + wire.SYNC
-    for describing in ([described("SELECT v FROM p", "s")], [wire.parse("SELECT v FROM p", "s") + wire.SYNC, portal]):
+    for describing in ([parse_describe("SELECT v FROM p", "s")],
+                       [wire.parse("SELECT v FROM p", "s") + wire.SYNC, portal]):
         play(cluster, lambda stage, requests=describing: run_case(stage, *requests), DIRECT | SESSIONS | TRANSACTIONS)

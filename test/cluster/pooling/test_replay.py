@@ -78,7 +78,7 @@ def test_a_setting_that_an_encoding_hides_reaches_no_other_session(cluster):
         read = "SELECT current_setting('work_mem')"
         for each in (client, other, client):
             expect(each, read, "4MB")
-        # Both tags are the same character in UTF-8.
+        # The two dollar-quote tags differ in EUC_JP but are equal in UTF-8, so the server runs the set_config().
         sql = b"SELECT $\xa2\xe2$x$\xad\xf0$, set_config('work_mem', '7MB', false) -- $\xa2\xe2$\0"
         assert not client.ask(b"Q" + struct.pack("!i", len(sql) + 4) + sql).error
         expect(other, read, "4MB")
@@ -136,7 +136,7 @@ def computed_settings(name: str, value: str) -> list[stages.Request]:
 
 def test_computed_local_settings_cost_no_connection(cluster):
     def run_case(stage: Stage) -> None:
-        def request(setting: stages.Request, wanted: str) -> str:
+        def run_transaction(setting: stages.Request, wanted: str) -> str:
             with stage.client() as client:
                 run(client, "BEGIN", setting)
                 expect(client, read, wanted)
@@ -154,11 +154,11 @@ def test_computed_local_settings_cost_no_connection(cluster):
                      " $$ BEGIN RETURN coalesce(current_setting('app.uid', true), 'none'); END $$")
         read = "SELECT current_setting('app.uid', true), current_setting('app.other', true)"
         for value in ("(TABLE earlier)", "earlier()") * 3:
-            request(f"SELECT set_config('app.uid', {value}, true)", "none,None")
+            run_transaction(f"SELECT set_config('app.uid', {value}, true)", "none,None")
         for form, other in enumerate(computed_settings("other", "x")):
-            processes = [request(computed_settings("uid", uid)[form], f"{uid},None") for uid in "1234"]
-            assert len(set(processes)) <= 2, f"{other}: {processes}"  # the first may wait for the catalog
-            request(other, "None,x")
+            processes = [run_transaction(computed_settings("uid", uid)[form], f"{uid},None") for uid in "1234"]
+            assert len(set(processes)) <= 2, f"{other}: {processes}"  # one more for a catalog lookup
+            run_transaction(other, "None,x")
         expect(stage.client(), ON_PRIMARY + read, "None,None")
 
     play(cluster, run_case, {mode: ONE_CONNECTION | {"pool_mode": mode} for mode in ("session", "transaction")})
@@ -271,7 +271,7 @@ def test_a_local_setting_of_a_do_block_ends_with_its_transaction(cluster):
     def run_case(stage: Stage, statement: str) -> None:
         client = stage.client()
         read = "SELECT current_setting('app.block', true)"
-        for _ in range(5):  # BEGIN is deferred from the fourth transaction on
+        for _ in range(5):  # from the fourth transaction on, pgtorii delays sending BEGIN (defer_begin)
             run(client, "BEGIN", f"DO $$ BEGIN {statement}; END $$")
             expect(client, read, "v")
             expect(client, read, "v")

@@ -21,11 +21,12 @@ READ_UID = "SELECT coalesce(current_setting('app.uid', true), 'null')"
 PORT = "current_setting('port')"
 
 
-def is_balanced(stage: Stage, client: wire.Wire) -> bool:
+def reads_on_standby(stage: Stage, client: wire.Wire) -> bool:
     return ask(client, f"SELECT {PORT}").one == str(stage.cluster.standbys[0].port)
 
 
-def pins(client: wire.Wire) -> str:
+def pins_report(client: wire.Wire) -> str:
+    """Returns SHOW POOL_PINS as one text, which is empty if no session is pinned to its server connection."""
     return " ".join(" ".join(row) for row in client.query("SHOW POOL_PINS").rows)
 
 
@@ -45,7 +46,7 @@ def test_tenants_share_connections_and_read_from_the_standby(cluster):
             run(client, "COMMIT")
             assert ask(client, "SELECT tenant FROM orders").rows == []
         assert len(processes) <= 3, "the pool, and one for the catalog"
-        assert not pins(clients[0])
+        assert not pins_report(clients[0])
 
     role = "SET LOCAL ROLE seller"
     play(cluster, run_case, {"small pool": SMALL_POOL | NO_CATALOG_CHECKS}, {
@@ -67,12 +68,12 @@ def test_a_lagging_standby_loses_no_update_after_a_setting():
             with Gate(cluster, **options) as gate, gate.wire() as client:
                 run(client, "UPDATE t SET v = 1")
                 for updates, setting in enumerate(settings * 2, 1):
-                    if updates > len(settings):  # such a session's next transaction is expected on the standby
+                    if updates > len(settings):  # second round: make pgtorii expect a read-only transaction
                         run(client, *("BEGIN", "SELECT v FROM t", "COMMIT") * 8)
                     run(client, "BEGIN", setting)
                     expect(client, "SELECT v FROM t", str(updates), f"after {setting} with {options}")
                     run(client, f"UPDATE t SET v = {updates + 1}", "COMMIT")
-                assert not pins(client)
+                assert not pins_report(client)
 
 
 def test_the_reads_after_a_setting_see_the_writes_of_other_sessions():
@@ -171,7 +172,7 @@ def test_a_local_setting_that_cannot_be_replayed_pins_only_its_transaction(clust
         run(client, "BEGIN", request)
         assert ask(client, READ_UID).one == value
         run(client, "COMMIT")
-        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced")
+        harness.wait_until(lambda: reads_on_standby(stage, client) and not pins_report(client), "reads are balanced")
 
     play(cluster, run_case, UNCACHED, {
         "computed": (("SELECT set_config('app.uid', upper($1), $2)", "a", "t"), "A"),
@@ -197,10 +198,10 @@ def test_reads_return_to_the_standby_when_the_session_is_unpinned(cluster):
     def run_case(stage: Stage, pinning: str, reason: str, unpinning: str) -> None:
         client = stage.client()
         run(client, pinning)
-        assert not any(is_balanced(stage, client) for _ in range(3))
-        assert reason in pins(stage.client())
+        assert not any(reads_on_standby(stage, client) for _ in range(3))
+        assert reason in pins_report(stage.client())
         run(client, unpinning)
-        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced")
+        harness.wait_until(lambda: reads_on_standby(stage, client) and not pins_report(client), "reads are balanced")
 
     table = "CREATE TEMP TABLE x ()"
     play(cluster, run_case, UNCACHED, {
@@ -218,7 +219,7 @@ def test_only_statements_that_can_leave_state_cause_internal_queries(cluster):
         stage.define("CREATE TABLE jobs (id serial, n int); SELECT pg_advisory_lock(1)")
         client, other = stage.client(), stage.client()
         run(client, "INSERT INTO jobs DEFAULT VALUES")
-        assert is_balanced(stage, client)
+        assert reads_on_standby(stage, client)
         marks = [server.log.mark() for server in cluster.servers]
         for each in (other, client, other):
             run(each, "UPDATE jobs SET n = 1", "DELETE FROM jobs WHERE n = 2", "SELECT pg_try_advisory_lock(1)")
@@ -237,13 +238,13 @@ def test_sequence_values_of_functions_are_discarded_only_before_lastval(cluster)
                      "'INSERT INTO jobs SELECT FROM generate_series(1, n) RETURNING id'")
         client, other = stage.client(), stage.client()
 
-        def costs_nothing() -> bool:
+        def causes_no_discard() -> bool:
             mark = cluster.primary.log.mark()
             for each in (other, client) * 10:
                 run(each, f"SELECT add_jobs({int(each is client)})")
             return "DISCARD SEQUENCES" not in cluster.primary.log.since(mark)
 
-        harness.wait_until(costs_nothing, "calls cost no statement", seconds=20)
+        harness.wait_until(causes_no_discard, "calls cost no statement", seconds=20)
         run(other, "SELECT add_jobs(0)")
         assert ask(other, "SELECT lastval()").error["C"] == "55000"
         own = ask(client, "SELECT add_jobs(1)").one

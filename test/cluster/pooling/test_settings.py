@@ -40,7 +40,7 @@ def prepare(cluster):
 
 
 @contextlib.contextmanager
-def clients(gate: Gate, count: int = 2, **changes):
+def open_sessions(gate: Gate, count: int = 2, **changes):
     with contextlib.ExitStack() as stack:
         yield [stack.enter_context(gate.session(**changes)) for _ in range(count)]
 
@@ -68,7 +68,7 @@ def test_settings_are_replayed_under_their_original_role_and_search_path(cluster
     for mode in MODES:
         with Gate(cluster, **mode) as gate:
             for name, (changes, (read, answer)) in CONTEXT_DEPENDENT.items():
-                with clients(gate, user="app") as (client, other):
+                with open_sessions(gate, user="app") as (client, other):
                     for sql in changes:
                         client.run(sql)
                     for _ in range(2):
@@ -82,7 +82,7 @@ def test_settings_are_replayed_under_their_original_role_and_search_path(cluster
 
 
 def test_a_replay_leaves_no_privileges_of_an_earlier_role(cluster):
-    with Gate(cluster, **POOL_OF_ONE) as gate, clients(gate, user="app") as (client, other):
+    with Gate(cluster, **POOL_OF_ONE) as gate, open_sessions(gate, user="app") as (client, other):
         for sql in ("SET ROLE boss", "SET log_min_duration_statement = 100000", "SET ROLE weak"):
             client.run(sql)
         other.run("SELECT 1")
@@ -92,7 +92,7 @@ def test_a_replay_leaves_no_privileges_of_an_earlier_role(cluster):
 
 def test_reset_undoes_set_session_characteristics(cluster):
     for mode in MODES:
-        with Gate(cluster, **mode) as gate, clients(gate) as (client, other):
+        with Gate(cluster, **mode) as gate, open_sessions(gate) as (client, other):
             client.run("SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY")
             client.run("RESET default_transaction_read_only")
             other.run("SET statement_timeout = 0")
@@ -131,9 +131,9 @@ def test_settings_changed_by_a_function_survive_a_failed_query(cluster):
 
 
 def test_a_long_transaction_does_not_pin_its_session(cluster):
-    """Programs set a savepoint, or the tenant, for each row."""
+    """Applications may run SAVEPOINT or SET LOCAL for each row, hundreds of times in one transaction."""
     each_row = ("SAVEPOINT a", "SET LOCAL shop.tenant = '1'", "SELECT set_config('work_mem', '7MB', true)")
-    with Gate(cluster, **POOL_OF_ONE) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **POOL_OF_ONE) as gate, open_sessions(gate) as (client, other):
         for end in ("COMMIT", "ROLLBACK"):
             for sql in each_row:
                 client.run("BEGIN")
@@ -152,7 +152,7 @@ def test_a_setting_that_has_become_invalid_is_reported_once(cluster):
     failing = ("SELECT 1", "BEGIN", "RESET work_mem")
     for next_sql in (*failing, "RESET ALL", "DISCARD ALL", "RESET default_text_search_config"):
         cluster.run("CREATE TEXT SEARCH CONFIGURATION public.gone (COPY = simple)")
-        with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
+        with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, open_sessions(gate, user="app") as (client, other):
             client.run("SET work_mem = '7MB'")
             client.run("SET default_text_search_config = 'gone'")
             other.run("SELECT 1")
@@ -171,7 +171,7 @@ def test_a_setting_that_has_become_invalid_is_reported_once(cluster):
 def test_a_session_whose_role_was_dropped_fails_until_it_resets_the_role(cluster):
     for reset in ("RESET ROLE", "DISCARD ALL", "RESET SESSION AUTHORIZATION"):
         cluster.run("CREATE ROLE gone; GRANT gone TO app")
-        with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
+        with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, open_sessions(gate, user="app") as (client, other):
             client.run("SET ROLE gone")
             other.run("SELECT 1")
             cluster.run("DROP ROLE gone")
@@ -185,7 +185,7 @@ def test_a_session_whose_role_was_dropped_fails_until_it_resets_the_role(cluster
 
 def test_temp_buffers_is_replayed_after_another_session_used_temporary_tables(cluster):
     """PostgreSQL lets temp_buffers be set only before a connection's first temporary table."""
-    with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, open_sessions(gate) as (client, other):
         client.run("SET temp_buffers = 200")
         other.run("CREATE TEMP TABLE t AS SELECT 1")
         other.run("DISCARD ALL")
@@ -219,7 +219,7 @@ def test_other_sessions_do_not_see_the_name_of_a_custom_setting(cluster):
 
 def test_a_custom_setting_after_a_rollback_to_a_savepoint_is_tracked(cluster):
     """The transaction is aborted when the query begins, but the SET after ROLLBACK TO still runs."""
-    with Gate(cluster, **POOL_OF_ONE) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **POOL_OF_ONE) as gate, open_sessions(gate) as (client, other):
         for sql in ("BEGIN", "SAVEPOINT a"):
             client.run(sql)
         client.fails("22012", "SELECT 1/0")
@@ -297,7 +297,8 @@ def test_a_transaction_on_a_standby_sees_no_custom_setting_of_another_session(cl
 def test_a_custom_setting_replayed_on_a_standby_for_a_state_check_does_not_leak(cluster):
     with Gate(cluster, **POOL_OF_ONE) as gate:
         with gate.session() as first:
-            first.run("SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")  # a query for new names releases connections
+            # Have pgtorii look these functions up now: a catalog lookup later would release the session's connections.
+            first.run("SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")
             first.run("BEGIN")  # holds the standby's connection during the state check
             assert first.one(PORT_QUERY) == cluster.standbys[0].port
             mark = cluster.standbys[0].log.mark()
@@ -324,7 +325,7 @@ def test_sessions_with_the_same_custom_settings_share_connections(cluster):
 
 
 def test_a_custom_setting_is_defined_for_its_session_on_each_connection(cluster):
-    with Gate(cluster, pool_mode="transaction") as gate, clients(gate, 4) as (client, *others):
+    with Gate(cluster, pool_mode="transaction") as gate, open_sessions(gate, 4) as (client, *others):
         client.run("BEGIN")
         client.run("SET LOCAL shop.tenant = '1'")
         client.run("ROLLBACK")
@@ -382,7 +383,7 @@ def test_idle_connections_are_closed_for_exclusive_access_to_their_database(clus
             for sql, database in zip(steps, ("origin", "origin", "renamed", "renamed", "copy"), strict=True):
                 # The last record of SET TABLESPACE is not flushed, and its replay ends the database's sessions.
                 cluster.run("CHECKPOINT")
-                with clients(gate, 4, dbname=database) as others:
+                with open_sessions(gate, 4, dbname=database) as others:
                     for each in others:
                         each.run("SELECT 1")
                 client.run(sql)
@@ -392,7 +393,7 @@ def test_idle_connections_are_closed_for_exclusive_access_to_their_database(clus
 
 def test_a_sessions_own_notifications_carry_its_process_id(cluster):
     for mode in MODES[:1] + ({"pool_mode": "transaction"},):
-        with Gate(cluster, **mode) as gate, clients(gate) as (client, other):
+        with Gate(cluster, **mode) as gate, open_sessions(gate) as (client, other):
             connection = client.connection
             client.run("LISTEN news")
             client.run("NOTIFY news, 'mine'")

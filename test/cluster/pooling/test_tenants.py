@@ -19,7 +19,7 @@ from tenant_play import Difference, Player, compare, shrink
 from tenant_roads import WRITE_FUNCTION_LIST
 from tenant_scripts import CLIENTS, Step
 
-STANDBYS = 0  # the module's cluster is the oracle: no pgtorii uses it
+STANDBYS = 0  # the module's cluster gives the expected answers: no pgtorii uses it
 SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 360))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 FAILURES_MAX = int(os.environ.get("PGTORII_FAILURES", 1))
@@ -52,7 +52,7 @@ CONFIGURATIONS = [Configuration(*each) for each in itertools.product(
     ("none", "remote_apply", "causal_reads"), ("session", "transaction"), (False, True, True), (False, True))]
 
 
-def fill(cluster: harness.Cluster, lock_timeout: str) -> None:
+def set_up_servers(cluster: harness.Cluster, lock_timeout: str) -> None:
     tenant_schema.install(cluster)
     for server in cluster.servers:
         server.set("log_statement", "none")
@@ -61,13 +61,13 @@ def fill(cluster: harness.Cluster, lock_timeout: str) -> None:
 
 
 def prepare(cluster):
-    fill(cluster, "20ms")
+    set_up_servers(cluster, "20ms")
 
 
 @contextlib.contextmanager
 def cluster_with(standby: str):
     with harness.Cluster(0 if standby == "none" else 1) as cluster:
-        fill(cluster, "20s")
+        set_up_servers(cluster, "20s")
         if cluster.standbys:
             cluster.primary.set("wal_writer_delay", "5ms")  # a ROLLBACK releases locks on the standby, too
             cluster.primary.set("synchronous_commit", "remote_apply" if standby == "remote_apply" else "local")
@@ -77,7 +77,7 @@ def cluster_with(standby: str):
         yield cluster
 
 
-def version_of(cluster: harness.Cluster) -> int:
+def major_version_of(cluster: harness.Cluster) -> int:
     return int(cluster.primary.one("SHOW server_version_num")) // 10000
 
 
@@ -85,7 +85,7 @@ def seeds(share: int = 1) -> range:
     return range(FIRST_SEED, FIRST_SEED + max(SCRIPT_COUNT // share, 1))
 
 
-class Trial:
+class ProxyUnderTest:
     """The pgtorii under test. It is restarted after a difference, which may have left state on its connections."""
 
     def __init__(self, gate: Gate, oracle: Player):
@@ -131,7 +131,7 @@ class Trial:
 
 def test_scripts_have_the_same_results_on_two_servers(cluster):
     """The scripts have one right answer, whether connections are new or were used before."""
-    version = version_of(cluster)
+    version = major_version_of(cluster)
     with (cluster_with("none") as twin, contextlib.closing(Player(twin.primary.port)) as tested,
           contextlib.closing(Player(cluster.primary.port, reuses_connections=True)) as oracle):
         for seed in seeds(share=10):
@@ -140,7 +140,7 @@ def test_scripts_have_the_same_results_on_two_servers(cluster):
 
 
 def test_scripts_through_pgtorii_match_a_direct_connection(cluster):
-    version = version_of(cluster)
+    version = major_version_of(cluster)
     failed, hits = [], 0
     with contextlib.ExitStack() as stack:
         oracle = stack.enter_context(contextlib.closing(Player(cluster.primary.port, reuses_connections=True)))
@@ -154,7 +154,7 @@ def test_scripts_through_pgtorii_match_a_direct_connection(cluster):
                 clusters[configuration.standby] = stack.enter_context(cluster_with(configuration.standby))
             servers = clusters[configuration.standby]
             with (Gate(servers, weights=(0, 1) if servers.standbys else (1,), **configuration.settings()) as gate,
-                  contextlib.closing(Trial(gate, oracle)) as trial):
+                  contextlib.closing(ProxyUnderTest(gate, oracle)) as trial):
                 for seed in own_seeds:
                     if found := trial.try_script(script_of(seed, version, bool(servers.standbys))):
                         failed.append(seed)

@@ -25,13 +25,13 @@ def prepare(cluster):
     cluster.wait_for_replay()
 
 
-def in_both_modes(cluster, check):
+def in_both_pool_modes(cluster, check):
     for mode in ({}, SMALL_POOL):
         with Gate(cluster, **mode) as gate:
             check(gate)
 
 
-def direct(cluster) -> wire.Wire:
+def direct_client(cluster) -> wire.Wire:
     return wire.Wire(cluster.primary.port).log_in(user="postgres", database="postgres")
 
 
@@ -54,7 +54,7 @@ def test_a_large_object_is_written_in_one_call(cluster):
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
         connection.close()
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_large_objects_do_not_pin_the_session(cluster):
@@ -71,14 +71,14 @@ def test_large_objects_do_not_pin_the_session(cluster):
 
 def test_a_long_function_call_fails_as_on_a_direct_connection(cluster):
     def check(gate):
-        with gate.wire() as client, direct(cluster) as server:
+        with gate.wire() as client, direct_client(cluster) as server:
             call = wire.function_call(999_999_999, "x" * 200_000)
             assert client.ask(call).error == server.ask(call).error
             assert client.query("SELECT 1").one == "1"
             # The call is skipped after an error in the same request.
             assert client.ask(parse("SELEC") + call + SYNC).kinds == "EZ"
             assert client.query("SELECT 1").one == "1"
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_malformed_messages_get_the_error_of_the_server(cluster):
@@ -98,7 +98,7 @@ def test_malformed_messages_get_the_error_of_the_server(cluster):
 
     def check(gate):
         for case, bad in broken.items():
-            with gate.wire() as client, direct(cluster) as server:
+            with gate.wire() as client, direct_client(cluster) as server:
                 for each in (client, server):
                     assert each.ask(named + SYNC).kinds == "1Z"
                     each.send(bad + SYNC)
@@ -107,7 +107,7 @@ def test_malformed_messages_get_the_error_of_the_server(cluster):
                 assert {k: got.error[k] for k in "SCMR"} == {k: wanted.error[k] for k in "SCMR"}, case
                 assert wanted.error["C"] == "08P01", case
                 assert client.ask(one_value + execute() + SYNC).rows == [("here",)], case
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_a_client_that_pauses_in_a_long_row_gets_its_rest(cluster):
@@ -121,7 +121,7 @@ def test_a_client_that_pauses_in_a_long_row_gets_its_rest(cluster):
             time.sleep(1)
             answer = client.ask(parse("SELECT 2") + bind() + execute() + SYNC)
             assert [len(each) for each, in answer.rows] == [21000] * 3 + [1]
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_an_error_is_delivered_before_the_client_sends_sync(cluster):
@@ -139,13 +139,13 @@ def test_an_error_is_delivered_before_the_client_sends_sync(cluster):
             client.send(parse("SELEC"))
             assert client.answer(until="E").error["C"] == "42601"
             assert client.ask(SYNC).kinds == "Z"
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_a_changed_result_type_gives_the_error_that_drivers_recognize(cluster):
-    """pgjdbc, asyncpg, postgres.js and Rails prepare again by themselves when they see this routine."""
+    """pgjdbc, asyncpg, postgres.js and Rails prepare again when the error's routine is RevalidateCachedQuery."""
     def check(gate):
-        with gate.wire() as client, gate.wire() as other, direct(cluster) as server:
+        with gate.wire() as client, gate.wire() as other, direct_client(cluster) as server:
             server.query("CREATE TABLE growing (a int)")
             both = (client, server)
             for each in both:
@@ -160,7 +160,7 @@ def test_a_changed_result_type_gives_the_error_that_drivers_recognize(cluster):
                 assert each.ask(close_statement("all") + parse("SELECT * FROM growing", "all") + bind(statement="all") +
                                 execute() + SYNC).error is None
             server.query("DROP TABLE growing")
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def with_each_connection(first: wire.Wire, second: wire.Wire):
@@ -181,7 +181,7 @@ def test_a_changed_result_type_does_not_affect_a_session_that_prepares_later(clu
                 describe_statement("all") + bind(statement="all") + execute())
     prepared = parse("SELECT * FROM growing", "all") + describe_statement("all") + SYNC
     for request in requests:
-        with Gate(cluster, **SMALL_POOL, worker_threads=1, weights=(1, 0)) as gate, direct(cluster) as server:
+        with Gate(cluster, **SMALL_POOL, worker_threads=1, weights=(1, 0)) as gate, direct_client(cluster) as server:
             server.query("CREATE TABLE growing (a int)")
             with gate.wire() as older, gate.wire() as client, gate.wire() as first, gate.wire() as second:
                 assert older.ask(prepared).error is None
@@ -195,7 +195,8 @@ def test_a_changed_result_type_does_not_affect_a_session_that_prepares_later(clu
 
 
 def test_an_error_of_a_statement_that_is_prepared_again_has_all_its_fields(cluster):
-    with Gate(cluster, **SMALL_POOL) as gate, gate.wire() as client, gate.wire() as other, direct(cluster) as server:
+    with Gate(cluster, **SMALL_POOL) as gate, gate.wire() as client, gate.wire() as other, \
+            direct_client(cluster) as server:
         server.query("CREATE TABLE fading (a int)")
         for each in (client, server):
             assert each.ask(parse("SELECT a FROM fading", "all") + describe_statement("all") + SYNC).error is None
@@ -230,11 +231,11 @@ def test_dynamic_sql_finds_the_sessions_prepared_statement(cluster):
                 for call in calls:
                     assert third.query(call).error["C"] == "26000", call
                     assert third.ask(wire.ask(call)).error["C"] == "26000", call
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_deallocate_all_prepares_no_statement_again(cluster):
-    """That includes the unnamed statement, which may have become invalid."""
+    """Not even the unnamed statement is prepared again: that would fail here, because its table is gone."""
     def check(gate):
         with gate.wire() as client, gate.wire() as other:
             client.query("CREATE TABLE fading (a int)")
@@ -242,11 +243,11 @@ def test_deallocate_all_prepares_no_statement_again(cluster):
             other.query("DROP TABLE fading")
             use_connections(gate, other)
             assert client.ask(parse("DEALLOCATE ALL", "s") + bind(statement="s") + execute() + SYNC).kinds == "12CZ"
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_a_portal_of_a_standby_outlives_a_savepoint(cluster):
-    """pgjdbc does this with a fetch size and autosave=always."""
+    """pgjdbc sets savepoints between fetches from a portal, with a fetch size and autosave=always."""
     rows = parse("SELECT number FROM generate_series(1, 5) number, place", "s") + bind(statement="s", portal="p")
 
     def check(gate):
@@ -259,7 +260,7 @@ def test_a_portal_of_a_standby_outlives_a_savepoint(cluster):
             assert client.query("ROLLBACK TO a").status == "T"
             assert client.ask(execute("p", 1) + SYNC).rows == [("4",)]
             client.query("COMMIT")
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def cpu_time(gate) -> float:
@@ -276,7 +277,7 @@ def test_the_cpu_time_of_a_pipeline_grows_linearly(cluster):
         "savepoints": lambda _: parse("SAVEPOINT a") + bind() + execute(),
     }
 
-    def time_of(gate, make, count: int) -> float:
+    def pipeline_cpu_time(gate, make, count: int) -> float:
         with gate.wire() as client:
             assert client.ask(parse("SELECT 1", "s") + SYNC).error is None
             client.query("BEGIN")
@@ -288,7 +289,7 @@ def test_the_cpu_time_of_a_pipeline_grows_linearly(cluster):
 
     with Gate(cluster, **SMALL_POOL) as gate:
         for case, make in kinds.items():
-            short, long = (time_of(gate, make, count) for count in (1500, 6000))
+            short, long = (pipeline_cpu_time(gate, make, count) for count in (1500, 6000))
             assert long < 8 * short + 0.3, f"{case}: {short} s, {long} s"
 
 
@@ -316,11 +317,11 @@ def test_prepared_statements_are_listed_in_their_order(cluster):
             sixth = parse(count, "sixth") + bind(statement="sixth") + execute()
             request = 5 * unnamed + sixth + 4 * unnamed
             assert [each for each, in client.ask(request + SYNC).rows] == ["1"] * 5 + ["2"] * 5
-    in_both_modes(cluster, check)
+    in_both_pool_modes(cluster, check)
 
 
 def test_a_close_that_was_skipped_leaves_the_statement(cluster):
-    """An internal query of pgtorii precedes the request, and succeeds."""
+    """The server skips the Close after the failed Bind, although pgtorii's own query before them succeeds."""
     listing = parse("SELECT count(*) FROM pg_prepared_statements WHERE name = 's'", "s")
     with Gate(cluster, **{**SMALL_POOL, "num_init_children": 1}) as gate:
         with gate.wire(application_name="one") as client, gate.wire(application_name="another") as other:

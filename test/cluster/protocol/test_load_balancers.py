@@ -22,16 +22,18 @@ V2_SIGNATURE = b"\r\n\r\n\0\r\nQUIT\n"
 LOCAL_HEADERS = (b"PROXY UNKNOWN\r\n", V2_SIGNATURE + b"\x20\0\0\0")
 
 
-def text_header(host: str) -> bytes:
+def v1_header(host: str) -> bytes:
+    """Returns a PROXY protocol header in the text format, for a client at `host`."""
     return f"PROXY TCP{ipaddress.ip_address(host).version} {host} {host} 4711 5432\r\n".encode()
 
 
-def binary_header(host: str, tlvs: bytes = b"") -> bytes:
+def v2_header(host: str, tlvs: bytes = b"") -> bytes:
+    """Returns a PROXY protocol header in the binary format, for a client at `host`."""
     body = 2 * ipaddress.ip_address(host).packed + struct.pack("!HH", 4711, 5432) + tlvs
     return V2_SIGNATURE + struct.pack("!BBH", 0x21, 0x21 if ":" in host else 0x11, len(body)) + body
 
 
-def admitting(*networks: str) -> dict:
+def settings_trusting(*networks: str) -> dict:
     rules = "local all all trust\n" + "".join(f"host all all {each} trust\n" for each in networks)
     return {"enable_pool_hba": "on", "application_name_add_host": "on",
             "files": {"pool_hba.conf": rules, "pcp.conf": pcp.CONF}}
@@ -46,8 +48,8 @@ def make_tls() -> tuple[dict, ssl.SSLContext]:
     return {"ssl": "on", "ssl_cert": issued.certificate, "ssl_key": issued.key}, context
 
 
-def results(gate: Gate, metric: str) -> dict[str, int]:
-    """The counters that are not zero."""
+def result_counts(gate: Gate, metric: str) -> dict[str, int]:
+    """Returns the nonzero values of pgtorii_METRIC_total by their `result` label."""
     found = re.findall(rf'pgtorii_{metric}_total{{result="(\w+)"}} ([1-9]\d*)', Web(gate, None).get("/metrics").text)
     return {name: int(count) for name, count in found}
 
@@ -61,16 +63,16 @@ def cancel_by_libpq(cluster, session: harness.Session) -> None:
 
 def test_haproxy_passes_on_addresses_and_cancel_requests(cluster):
     ports = [harness.hold_port() for _ in range(2)]
-    settings = {**admitting("127.0.0.1/32"), **make_tls()[0], "proxy_protocol_networks": "127.0.0.0/8",
+    settings = {**settings_trusting("127.0.0.1/32"), **make_tls()[0], "proxy_protocol_networks": "127.0.0.0/8",
                 "peer_hosts": ", ".join(f"127.0.0.1:{each}" for each in ports)}
     for version in (1, 2):
         with Gate(cluster, port=ports[0], **settings) as first, Gate(cluster, port=ports[1], **settings) as second, \
                 haproxy.HAProxy([first, second], version) as balancer:
             with balancer.session(sslmode="require") as session:
                 assert session.one(SHOW_NAME).startswith("test - 127.0.0.1:")
-                for _ in range(4):  # leastconn prefers the other instance
+                for _ in range(4):  # HAProxy's leastconn sends the cancel request to the other pgtorii
                     cancel_by_libpq(cluster, session)
-            assert any("forwarded" in results(each, "cancel_requests") for each in (first, second))
+            assert any("forwarded" in result_counts(each, "cancel_requests") for each in (first, second))
             with socket.create_connection(("127.0.0.1", balancer.port), harness.WAIT_LIMIT, ("127.0.0.9", 0)) as other:
                 other.sendall(STARTUP)
                 assert b'entry for host "127.0.0.9"' in other.recv(1000)
@@ -92,18 +94,18 @@ def test_haproxy_removes_a_draining_instance_but_not_one_without_a_primary():
 
 def test_the_address_applies_however_the_header_arrives(cluster):
     tls, context = make_tls()
-    endpoint = b"\x03\0\4abcd" + b"\xea\0\x09\x01vpce-123"  # the TLVs of AWS
-    with Gate(cluster, **admitting("192.0.2.0/24", "2001:db8::/32"), **tls, log_connections="on",
+    endpoint = b"\x03\0\4abcd" + b"\xea\0\x09\x01vpce-123"  # the type-length-value fields that AWS appends
+    with Gate(cluster, **settings_trusting("192.0.2.0/24", "2001:db8::/32"), **tls, log_connections="on",
               proxy_protocol_networks="::1, ::ffff:127.0.0.0/104") as gate:
-        for header, host in ((text_header("192.0.2.1"), "192.0.2.1"), (text_header("2001:DB8::1"), "2001:db8::1"),
-                             (binary_header("2001:db8::2", endpoint), "2001:db8::2"),
-                             (binary_header("::ffff:192.0.2.2"), "192.0.2.2"),
-                             (binary_header("192.0.2.3", b"\4\xff\xf0" + bytes(0xfff0)), "192.0.2.3")):
+        for header, host in ((v1_header("192.0.2.1"), "192.0.2.1"), (v1_header("2001:DB8::1"), "2001:db8::1"),
+                             (v2_header("2001:db8::2", endpoint), "2001:db8::2"),
+                             (v2_header("::ffff:192.0.2.2"), "192.0.2.2"),
+                             (v2_header("192.0.2.3", b"\4\xff\xf0" + bytes(0xfff0)), "192.0.2.3")):
             plain = wire.Wire(gate.port, "::1" if harness.HAS_IPV6 else "127.0.0.1").send(header, STARTUP)
             split = wire.Wire(gate.port)
             for byte in header[:70]:
                 split.send(bytes([byte]))
-                plain.query("")  # lets the worker read it
+                plain.query("")  # a round trip, so that pgtorii reads each byte separately
             split.send(header[70:], STARTUP)
             clients = [plain, split]
             for direct in (False, True):
@@ -117,15 +119,15 @@ def test_the_address_applies_however_the_header_arrives(cluster):
             gate.log.wait_for(f"connecting host={host} port=4711")
             for client in clients:
                 client.close()
-        assert results(gate, "proxy_headers") == {"proxied": 20}
+        assert result_counts(gate, "proxy_headers") == {"proxied": 20}
         gate.reload(log_hostname="on")
-        wire.Wire(gate.port).ask(text_header("127.0.0.1"), STARTUP)
+        wire.Wire(gate.port).ask(v1_header("127.0.0.1"), STARTUP)
         gate.log.wait_for(r"connecting host=localhost\S* port=4711")
 
 
 def test_the_proxy_header_is_required_from_listed_networks_and_rejected_from_others(cluster):
     tls, context = make_tls()
-    header = text_header("192.0.2.1")
+    header = v1_header("192.0.2.1")
     with Gate(cluster, **tls, proxy_protocol_networks="127.0.0.100") as gate, gate.wire() as early:
         assert wire.Wire(gate.port).send(header, STARTUP).read_to_end() == b""
         gate.log.wait_for("(?s)not expected from this host.*proxy_protocol_networks")
@@ -139,7 +141,7 @@ def test_the_proxy_header_is_required_from_listed_networks_and_rejected_from_oth
         assert wire.Wire(gate.port).encrypt(context).send(header, STARTUP).read_to_end() == b""
         assert wire.Wire(gate.port).send(b"PROXY TCP4 [local] 192.0.2.1 1 2\r\n", STARTUP).read_to_end() == b""
         gate.log.wait_for("invalid PROXY protocol header: malformed address")
-        assert results(gate, "proxy_headers") == {"proxied": 1, "missing": 4, "invalid": 1, "unexpected": 3}
+        assert result_counts(gate, "proxy_headers") == {"proxied": 1, "missing": 4, "invalid": 1, "unexpected": 3}
         gate.write_conf(proxy_protocol_networks="10.0.0.0/33", peer_hosts="a:b")
         gate.process.send_signal(signal.SIGHUP)
         gate.log.wait_for('invalid network "10.0.0.0/33" in proxy_protocol_networks')
@@ -147,9 +149,9 @@ def test_the_proxy_header_is_required_from_listed_networks_and_rejected_from_oth
 
 
 def test_health_checks_are_not_logged_and_gain_no_access(cluster):
-    with Gate(cluster, **admitting("192.0.2.0/24"), proxy_protocol_networks="127.0.0.1", log_connections="on",
+    with Gate(cluster, **settings_trusting("192.0.2.0/24"), proxy_protocol_networks="127.0.0.1", log_connections="on",
               log_disconnections="on", log_line_prefix="%h ") as gate:
-        with_address = binary_header("192.0.2.1").replace(b"\x21", b"\x20", 1)
+        with_address = v2_header("192.0.2.1").replace(b"\x21", b"\x20", 1)
         for header in (*LOCAL_HEADERS, with_address, V2_SIGNATURE + b"\x21\x31\0\xd8" + bytes(0xd8)):
             assert 'entry for host "127.0.0.1"' in wire.Wire(gate.port).ask(header, STARTUP).error["M"]
         assert re.search(r"(?m)^127\.0\.0\.1 ", gate.log.since())
@@ -158,7 +160,7 @@ def test_health_checks_are_not_logged_and_gain_no_access(cluster):
         gate.start()
         mark = gate.log.mark()
         stalled = [wire.Wire(gate.port).send(each) for each in (b"PROXY TCP4", V2_SIGNATURE + b"\x20\0\1\0")]
-        for header in (b"", *LOCAL_HEADERS, text_header("127.0.0.1")):
+        for header in (b"", *LOCAL_HEADERS, v1_header("127.0.0.1")):
             with wire.Wire(gate.port).send(header) as check:
                 check.socket.shutdown(socket.SHUT_WR)
                 assert check.read_to_end() == b""

@@ -24,8 +24,8 @@ CREATE POLICY own ON doc USING (tenant = current_setting('app.tenant', true));
 CREATE FUNCTION login_as(j jsonb) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.tenant', j->>'t', false) $$;
 """
 SET_ROLE = "set_config('role', 'seller', false)"
-ROLE_PROBE = ("SELECT current_user", "seller", "member")
-STATEFUL = {
+ROLE_PROBE = ("SELECT current_user", "seller", "member")  # a query, its result in the session, and in others
+STATEFUL_CASES = {
     "what a policy reads": (DOCUMENTS, "SELECT login_as(json_object('t':7 returning jsonb))", "SELECT body FROM doc",
                             "of seven", ""),
     "a role": ("", f"SELECT {SET_ROLE} WHERE '1' IS JSON", *ROLE_PROBE),
@@ -37,7 +37,7 @@ STATEFUL = {
 
 
 def test_a_statement_in_new_syntax_leaks_no_state(cluster):
-    play(cluster, state_is_private, DIRECT | UNCACHED | PINNING, STATEFUL)
+    play(cluster, state_is_private, DIRECT | UNCACHED | PINNING, STATEFUL_CASES)
 
 
 def test_set_config_in_new_syntax_does_not_leak(cluster):
@@ -142,12 +142,12 @@ def test_newer_built_in_functions_invalidate_no_results_of_other_tables(cluster)
 
 def test_system_user_is_not_cached(cluster):
     def run_case(stage: Stage):
-        def verdict(sql: str) -> list[str]:
+        def cache_decision(sql: str) -> list[str]:
             return [line for line, in client.query(f"EXPLAIN (ROUTE) {sql}").rows if line.startswith("Cache: ")]
 
         stage.define(COUNTER_TABLE)
         client = stage.client()
-        assert verdict("SELECT system_user") != verdict("SELECT 1"), verdict("SELECT system_user")
+        assert cache_decision("SELECT system_user") != cache_decision("SELECT 1"), cache_decision("SELECT system_user")
         stage.warm_up(client, READ)
         assert not any(stage.is_hit(client, "SELECT system_user, v FROM t") for _ in range(2 * READ_COUNT))
 

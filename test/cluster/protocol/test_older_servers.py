@@ -40,7 +40,8 @@ def test_postfix_operators_cause_no_stale_rows_or_leaked_state(cluster):
 
 # Names that have become keywords -------------------------------------------------------------------------------------
 
-CALLS = {
+# For each function name: its parameter types, and the arguments of a call.
+KEYWORD_FUNCTIONS = {
     "json_value": ("text, text", "'a', 'b'"),
     "json_query": ("text, text", "'a', 'b'"),
     "json_exists": ("text, text", "'a', 'b'"),
@@ -56,9 +57,9 @@ CALLS = {
 def test_reading_functions_named_like_new_keywords_return_no_stale_rows(cluster):
     def run_case(stage: Stage):
         stage.define(COUNTER_TABLE + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql STABLE AS "
-                                             "'SELECT v FROM t';" for name, (types, _) in CALLS.items()))
+                                             "'SELECT v FROM t';" for name, (types, _) in KEYWORD_FUNCTIONS.items()))
         reader, writer = stage.client(), stage.client()
-        for name, (_, values) in CALLS.items():
+        for name, (_, values) in KEYWORD_FUNCTIONS.items():
             sql = f"SELECT {name}({values})"
             reads(reader, sql, stage.oracle(sql))
             run(writer, "UPDATE t SET v = v + 1")
@@ -70,10 +71,10 @@ def test_reading_functions_named_like_new_keywords_return_no_stale_rows(cluster)
 def test_writing_functions_named_like_new_keywords_invalidate_results(cluster):
     def run_case(stage: Stage):
         stage.define(COUNTER_TABLE + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql AS "
-                                             "'UPDATE t SET v = v + 1 RETURNING v';" for name,
-                                             (types, _) in CALLS.items()))
+                                             "'UPDATE t SET v = v + 1 RETURNING v';"
+                                             for name, (types, _) in KEYWORD_FUNCTIONS.items()))
         reader, writer = stage.client(), stage.client()
-        for name, (_, values) in CALLS.items():
+        for name, (_, values) in KEYWORD_FUNCTIONS.items():
             stages.check_freshness(stage, reader, writer, stages.READ, [f"SELECT {name}({values})"])
 
     play(cluster, run_case, CACHED)
@@ -85,12 +86,13 @@ def test_a_table_or_a_column_may_be_named_system_user(cluster):
         "a column": ("CREATE VIEW w AS SELECT v AS system_user FROM t", "SELECT system_user FROM w"),
     })
 
-    def table(stage: Stage, kind: str):
+    def run_table_case(stage: Stage, kind: str):
         stage.define(f"{COUNTER_TABLE} CREATE {kind} system_user AS SELECT 1 AS v")
         stages.check_freshness(stage, stage.client(), stage.client(), "SELECT * FROM system_user",
                                ["UPDATE system_user SET v = v + 1"], is_cached=False)
 
-    play(cluster, table, stages.SESSIONS | CACHED, {"a table": ("TABLE",), "an unlogged table": ("UNLOGGED TABLE",)})
+    play(cluster, run_table_case, stages.SESSIONS | CACHED,
+         {"a table": ("TABLE",), "an unlogged table": ("UNLOGGED TABLE",)})
 
 
 def test_an_unlogged_table_named_system_user_is_not_cached(cluster):

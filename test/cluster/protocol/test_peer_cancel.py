@@ -13,7 +13,7 @@ import wire
 from certificates import Authority
 from gate import NEVER, Gate
 from mounts import mounted
-from test_load_balancers import STARTUP, make_tls, results, text_header
+from test_load_balancers import STARTUP, make_tls, result_counts, v1_header
 from test_watchdog import NODE_COUNT, Trio
 from web import Web
 
@@ -28,7 +28,8 @@ def prepare(cluster):
 
 
 @contextlib.contextmanager
-def pair(cluster, *more_peers: int, **settings):
+def two_peers(cluster, *more_peers: int, **settings):
+    """Yields two pgtorii instances that list each other in peer_hosts."""
     ports = [harness.hold_port() for _ in range(2)]
     settings = {**NO_TIMEOUT, "peer_hosts": ", ".join(f"127.0.0.1:{each}" for each in (*more_peers, *ports)),
                 **settings}
@@ -37,7 +38,7 @@ def pair(cluster, *more_peers: int, **settings):
 
 
 @contextlib.contextmanager
-def blocked(cluster, client: wire.Wire, is_canceled: bool = True):
+def blocked_insert(cluster, client: wire.Wire, is_canceled: bool = True):
     """The client's INSERT waits for a lock during the block."""
     with cluster.primary.session() as holder:
         holder.run("BEGIN; LOCK t IN SHARE MODE")
@@ -50,89 +51,90 @@ def blocked(cluster, client: wire.Wire, is_canceled: bool = True):
         assert answer.error["C"] == "57014" if is_canceled else answer.tags == ["INSERT 0 1"]
 
 
-def key_of(client: wire.Wire) -> bytes:
+def cancel_request_for(client: wire.Wire) -> bytes:
     return wire.cancel_request(client.pid, client.secret)
 
 
 def cancel(cluster, client: wire.Wire, through: wire.Wire) -> None:
-    with blocked(cluster, client), through:
-        assert through.send(key_of(client)).read_to_end() == b""
+    """Checks that a cancel request sent on the connection `through` cancels a statement of `client`."""
+    with blocked_insert(cluster, client), through:
+        assert through.send(cancel_request_for(client)).read_to_end() == b""
 
 
 def test_only_the_right_key_cancels_at_a_full_instance(cluster):
     tls, context = make_tls()
-    with pair(cluster, **tls, max_client_connections=2) as (owner, other):
+    with two_peers(cluster, **tls, max_client_connections=2) as (owner, other):
         clients = [owner.wire(), owner.wire(version=wire.PROTOCOL_3_0 + 2)]
         assert [len(each.secret) for each in clients] == [4, 32]
         assert wire.Wire(owner.port).ask(STARTUP).error["C"] == "53300"
         for client in clients:
             cancel(cluster, client, wire.Wire(other.port))
             cancel(cluster, client, wire.Wire(other.port).encrypt(context))
-        with blocked(cluster, client):
-            wire.Wire(other.port).send(key_of(client)).abort()
+        with blocked_insert(cluster, client):
+            wire.Wire(other.port).send(cancel_request_for(client)).abort()
         assert "invalid cancel key" not in other.log.since()
-        with blocked(cluster, client, is_canceled=False), other.wire() as neighbor:
+        with blocked_insert(cluster, client, is_canceled=False), other.wire() as neighbor:
             for secret in (neighbor.secret, client.secret[:4], client.secret + bytes(224)):
                 assert wire.Wire(other.port).send(wire.cancel_request(client.pid, secret)).read_to_end() == b""
         harness.wait_until(lambda: other.log.since().count("invalid cancel key") == 3, "each miss is logged")
         assert "invalid cancel key" not in owner.log.since()
-        assert results(other, "cancel_requests") == {"forwarded": 5, "unknown": 3}
-        assert results(owner, "cancel_requests") == {}
+        assert result_counts(other, "cancel_requests") == {"forwarded": 5, "unknown": 3}
+        assert result_counts(owner, "cancel_requests") == {}
 
         owner.stop()
         owner.write_conf(ssl="off")
         owner.start()
         client = owner.wire()
-        with blocked(cluster, client, is_canceled=False):
-            wire.Wire(other.port).encrypt(context).send(key_of(client)).read_to_end()
+        with blocked_insert(cluster, client, is_canceled=False):
+            wire.Wire(other.port).encrypt(context).send(cancel_request_for(client)).read_to_end()
         other.log.wait_for(f"could not forward cancel request\n.*port={owner.port}: .*(SSL|TLS)")
 
 
 def test_a_forwarded_request_acts_once_and_goes_no_further(cluster):
-    with pair(cluster) as (owner, other), owner.wire() as client:
+    with two_peers(cluster) as (owner, other), owner.wire() as client:
         packet = struct.pack("!IHHII", 20, 1234, 7000, 1, client.pid) + client.secret
-        with blocked(cluster, client):
+        with blocked_insert(cluster, client):
             assert wire.Wire(other.port).send(packet).read_to_end() == b"N"
             assert wire.Wire(owner.port).send(packet).read_to_end() == b"Y"
-        with blocked(cluster, client, is_canceled=False):
+        with blocked_insert(cluster, client, is_canceled=False):
             assert wire.Wire(owner.port).send(packet).read_to_end() == b"Y"
             for size in (8, 12, 19):
                 assert wire.Wire(owner.port).send(struct.pack("!I", size), packet[4:size]).read_to_end() == b""
 
 
 def test_the_connection_closes_when_the_owner_has_the_request(cluster):
-    with pair(cluster) as (owner, other), owner.wire() as client:
-        with blocked(cluster, client):
+    with two_peers(cluster) as (owner, other), owner.wire() as client:
+        with blocked_insert(cluster, client):
             with harness.stalled(owner.process.pid):
                 harness.wait_until(lambda: harness.state_of(owner.process.pid) == "T", "the owner is stopped")
-                request = wire.Wire(other.port).send(key_of(client))
+                request = wire.Wire(other.port).send(cancel_request_for(client))
                 assert not select.select([request.socket], [], [], 0.3)[0]
             assert request.read_to_end() == b""
         for _ in range(50):
-            wire.Wire(other.port).send(key_of(client)).read_to_end()
+            wire.Wire(other.port).send(cancel_request_for(client)).read_to_end()
             assert client.query("SELECT 1 FROM pg_sleep(0.002)").one == "1"
 
 
 def test_a_request_that_has_timed_out_cancels_nothing_later(cluster):
-    with pair(cluster, limits={"peer_cancel": 200}) as (owner, other), owner.wire() as client, \
-            blocked(cluster, client, is_canceled=False), harness.stalled(owner.process.pid):
+    with two_peers(cluster, limits={"peer_cancel": 200}) as (owner, other), owner.wire() as client, \
+            blocked_insert(cluster, client, is_canceled=False), harness.stalled(owner.process.pid):
         harness.wait_until(lambda: harness.state_of(owner.process.pid) == "T", "the owner is stopped")
-        assert wire.Wire(other.port).send(key_of(client)).read_to_end() == b""
+        assert wire.Wire(other.port).send(cancel_request_for(client)).read_to_end() == b""
         other.log.wait_for("could not forward cancel request\n.*timed out")
-        assert results(other, "cancel_requests") == {"failed": 1}
+        assert result_counts(other, "cancel_requests") == {"failed": 1}
 
 
 def test_neither_hung_peers_nor_another_clients_invalid_keys_delay_a_request(cluster):
     with socket.create_server(("127.0.0.1", 0)) as hung, \
-            pair(cluster, hung.getsockname()[1], harness.hold_port(),
-                 proxy_protocol_networks="127.0.0.1") as (owner, other):
-        client = wire.Wire(owner.port).send(text_header("192.0.2.1")).log_in(**USER)
+            two_peers(cluster, hung.getsockname()[1], harness.hold_port(),
+                      proxy_protocol_networks="127.0.0.1") as (owner, other):
+        client = wire.Wire(owner.port).send(v1_header("192.0.2.1")).log_in(**USER)
         junk = []
-        while "throttled" not in results(other, "cancel_requests"):
+        while "throttled" not in result_counts(other, "cancel_requests"):
             assert len(junk) < 800
-            junk += [wire.Wire(other.port).send(text_header("192.0.2.66"), UNKNOWN_CANCEL) for _ in range(100)]
+            junk += [wire.Wire(other.port).send(v1_header("192.0.2.66"), UNKNOWN_CANCEL) for _ in range(100)]
         for _ in range(6):
-            cancel(cluster, client, wire.Wire(other.port).send(text_header("192.0.2.1")))
+            cancel(cluster, client, wire.Wire(other.port).send(v1_header("192.0.2.1")))
         connections = []
         while select.select([hung], [], [], 0)[0]:
             connections.append(hung.accept())
@@ -141,21 +143,21 @@ def test_neither_hung_peers_nor_another_clients_invalid_keys_delay_a_request(clu
 
 def test_many_requests_at_once_all_arrive(cluster):
     tls, context = make_tls()
-    with pair(cluster, **tls) as (owner, other), owner.wire() as client:
-        for _ in range(3):  # together more than the limit for unsuccessful ones
+    with two_peers(cluster, **tls) as (owner, other), owner.wire() as client:
+        for _ in range(3):  # 300 requests would be throttled if their keys were invalid
             requests = [wire.Wire(other.port) for _ in range(100)]
             for each in requests[::10]:
                 each.encrypt(context)
             for each in requests:
-                each.send(key_of(client))
+                each.send(cancel_request_for(client))
             other.reload()
             assert not any(each.read_to_end() for each in requests)
-        assert results(other, "cancel_requests") == {"forwarded": 300}
+        assert result_counts(other, "cancel_requests") == {"forwarded": 300}
 
 
 def test_a_stopping_instance_gets_requests_until_its_last_client_leaves(cluster):
     for stop_signal in (signal.SIGINT, signal.SIGTERM):
-        with pair(cluster, shutdown_timeout=600) as (owner, other), owner.wire() as client:
+        with two_peers(cluster, shutdown_timeout=600) as (owner, other), owner.wire() as client:
             client.query("BEGIN; SAVEPOINT s")
             owner.process.send_signal(stop_signal)
             harness.wait_until(lambda: b"C57P03" in wire.Wire(owner.port).send(STARTUP, wire.TERMINATE).read_to_end(),
@@ -205,11 +207,11 @@ def test_check_warns_of_wrong_ports_and_of_trusting_every_address(cluster):
 
 
 def test_sql_functions_signal_nothing_for_an_id_of_another_instance(cluster):
-    with pair(cluster) as (owner, other), owner.wire() as client, other.wire() as caller:
+    with two_peers(cluster) as (owner, other), owner.wire() as client, other.wire() as caller:
         client.query("BEGIN READ ONLY")
         assert client.query("SELECT pg_backend_pid()").one == str(client.pid)
         client.query("COMMIT")
-        with blocked(cluster, client, is_canceled=False):
+        with blocked_insert(cluster, client, is_canceled=False):
             for function in ("pg_cancel_backend", "pg_terminate_backend"):
                 assert caller.query(f"SELECT {function}({client.pid})").one == "f"
 
@@ -229,7 +231,7 @@ def test_watchdog_nodes_forward_cancel_requests_without_peer_hosts(cluster):
                 cancel(cluster, client, wire.Wire(gate.port))
                 cancel(cluster, client, wire.Wire(gate.port).encrypt(context))
             wire.Wire(other.port).send(UNKNOWN_CANCEL).read_to_end()
-            assert results(other, "cancel_requests") == {"forwarded": 2, "unknown": 1}
+            assert result_counts(other, "cancel_requests") == {"forwarded": 2, "unknown": 1}
             owner.process.send_signal(signal.SIGTERM)
             harness.wait_until(lambda: not (owner.directory / f".s.PGSQL.{owner.port}").exists(), "it does not listen")
             cancel(cluster, client, wire.Wire(other.port))
@@ -247,16 +249,17 @@ def test_encrypted_requests_use_the_watchdog_with_wd_ssl(cluster):
         other = trio.wait_for_leader()
         with trio.others(other)[0].wire() as client:
             cancel(cluster, client, wire.Wire(other.port).encrypt(context))
-        assert results(other, "cancel_requests") == {"forwarded": 1}
+        assert result_counts(other, "cancel_requests") == {"forwarded": 1}
 
 
 def test_a_late_request_through_the_watchdog_cancels_nothing(cluster):
     with watchdog_nodes(cluster, limits={"peer_cancel": 100}) as trio:
         other = trio.wait_for_leader()
         owner = trio.others(other)[0]
-        with owner.wire() as client, blocked(cluster, client, is_canceled=False), harness.stalled(owner.process.pid):
+        with owner.wire() as client, blocked_insert(cluster, client, is_canceled=False), \
+                harness.stalled(owner.process.pid):
             harness.wait_until(lambda: harness.state_of(owner.process.pid) == "T", "the owner is stopped")
-            assert wire.Wire(other.port).send(key_of(client)).read_to_end() == b""
+            assert wire.Wire(other.port).send(cancel_request_for(client)).read_to_end() == b""
 
 
 def test_the_life_check_sends_a_proxy_header_where_one_is_required(cluster):
@@ -267,7 +270,7 @@ def test_the_life_check_sends_a_proxy_header_where_one_is_required(cluster):
             gate.reload(proxy_protocol_networks=networks)
             mark = gate.log.mark()
             harness.wait_until(lambda: gate.log.since(mark).count("SELECT 4711") >= 5, "the checks succeed")
-        counted = results(gate, "proxy_headers")
+        counted = result_counts(gate, "proxy_headers")
         assert counted["missing"] < counted["local"] and counted["unexpected"] <= NODE_COUNT
 
 

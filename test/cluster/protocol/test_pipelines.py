@@ -17,6 +17,7 @@ STANDBYS = 1
 COUNT_MARKER = "/* counted */"
 MODES = ("session", "transaction")
 ONE_SERVER = {f"backend_{each}1": None for each in ("hostname", "port", "weight", "application_name")}
+# Settings that `pgtorii init` writes into a new configuration.
 INIT_CONF = {"causal_reads": "global", "load_balance_read_write_transactions": "off", "backend_pid_source": "session",
              "causal_reads_by_table": "on"}
 COUNT_ITEMS = "SELECT count(*) FROM items"
@@ -34,7 +35,7 @@ def prepare(cluster):
 
 
 class HoldingRelay(Relay):
-    """Can hold back the replies on connections that carry MARK, and counts the marks sent meanwhile."""
+    """Can hold back the replies on connections that carry COUNT_MARKER, and counts the markers sent meanwhile."""
 
     def __init__(self, server):
         super().__init__(target=server.port)
@@ -57,7 +58,7 @@ class HoldingRelay(Relay):
         finally:
             self._open.set()
 
-    def lose(self) -> None:
+    def drop_held_connections(self) -> None:
         """Closes the connections whose replies are held, which are then lost."""
         for near, sent in list(self._sent.items()):
             if COUNT_MARKER.encode() in sent:
@@ -78,6 +79,7 @@ class HoldingRelay(Relay):
 
 @contextlib.contextmanager
 def with_relay(cluster, node: int = 0, **settings):
+    """Yields a HoldingRelay in front of server `node`, a pgtorii that connects through it, and a client."""
     cluster.run("DELETE FROM items")
     settings = {"weights": (1 - node, node), "worker_threads": 1, **settings}
     with (HoldingRelay(cluster.servers[node]) as relay,
@@ -86,7 +88,8 @@ def with_relay(cluster, node: int = 0, **settings):
         yield relay, gate, client
 
 
-def marked(*texts: str) -> list[bytes]:
+def marked_queries(*texts: str) -> list[bytes]:
+    """Returns a Query message for each text, with the comment that HoldingRelay counts."""
     return [query(f"{each} {COUNT_MARKER}") for each in texts]
 
 
@@ -103,11 +106,12 @@ def warm_up(cluster, client, requests: list[bytes]) -> None:
 
 
 def outcomes(client, count: int) -> list[str]:
+    """Reads `count` answers, and returns the SQLSTATE (or "ok") and the transaction status of each."""
     answers = [client.answer() for _ in range(count)]
     return [f"{each.error['C'] if each.error else 'ok'} {each.status}" for each in answers]
 
 
-def forms_of(client, *texts: str) -> list[list[bytes]]:
+def request_forms(client, *texts: str) -> list[list[bytes]]:
     """Returns the statements, each with one text parameter, as the three kinds of requests that drivers send."""
     for each in texts:
         assert not client.ask(parse(each, each), SYNC).error
@@ -133,10 +137,10 @@ def test_reads_and_writes_take_one_round_trip(cluster):
     for mode in MODES:
         for settings in (ONE_SERVER, {}, INIT_CONF, {"memory_cache_enabled": "on"}):
             with with_relay(cluster, pool_mode=mode, **settings) as (relay, _, client):
-                for requests in forms_of(client, *WRITES, *READS):
+                for requests in request_forms(client, *WRITES, *READS):
                     warm_up(cluster, client, requests)
                     assert_one_round_trip(relay, client, requests * 100)  # more than one input buffer
-                    blocks = [*marked("BEGIN"), *requests, *marked("COMMIT")] * 10
+                    blocks = [*marked_queries("BEGIN"), *requests, *marked_queries("COMMIT")] * 10
                     with relay.holding():
                         client.send(*blocks)
                         relay.wait_for(len(blocks))
@@ -146,7 +150,7 @@ def test_reads_and_writes_take_one_round_trip(cluster):
 
 def test_calls_with_known_effects_take_one_round_trip(cluster):
     with with_relay(cluster, pool_mode="transaction") as (relay, _, client):
-        for requests in forms_of(client, "SELECT add_item($1)", "SELECT key_count(length($1))"):
+        for requests in request_forms(client, "SELECT add_item($1)", "SELECT key_count(length($1))"):
             warm_up(cluster, client, requests)
             assert_one_round_trip(relay, client, requests * 10)
             assert client.query(COUNT_ITEMS).one == "10"
@@ -156,7 +160,7 @@ def test_reads_on_a_standby_take_one_round_trip(cluster):
     for mode in MODES:
         for settings in ({}, INIT_CONF):
             with with_relay(cluster, 1, pool_mode=mode, **settings) as (relay, _, client):
-                for requests in forms_of(client, *READS):
+                for requests in request_forms(client, *READS):
                     warm_up(cluster, client, requests)
                     assert_one_round_trip(relay, client, requests * 50)
                     client.query("BEGIN READ ONLY")
@@ -166,7 +170,7 @@ def test_reads_on_a_standby_take_one_round_trip(cluster):
 
 def test_reads_see_pipelined_writes(cluster):
     with with_relay(cluster, weights=(0, 1), causal_reads="global") as (relay, gate, client):
-        requests = marked("UPDATE fixed SET n = 1", insert(1), COUNT_ITEMS)
+        requests = marked_queries("UPDATE fixed SET n = 1", insert(1), COUNT_ITEMS)
         warm_up(cluster, client, requests)
         cluster.standbys[0].pause_replay()
         try:
@@ -179,7 +183,7 @@ def test_reads_see_pipelined_writes(cluster):
 def test_cache_is_not_stale_while_a_committed_write_is_queued(cluster):
     with with_relay(cluster, memory_cache_enabled="on") as (relay, gate, client), gate.wire() as other:
         for before, texts in (((), [insert(1)]), (("BEGIN", insert(1)), ["COMMIT"])):
-            requests = marked("UPDATE fixed SET n = 1", *texts)
+            requests = marked_queries("UPDATE fixed SET n = 1", *texts)
             warm_up(cluster, client, requests)
             client.query("DELETE FROM items")
             for each in before:
@@ -204,13 +208,13 @@ def test_each_request_of_a_lost_connection_gets_its_outcome(cluster):
     for mode in MODES:
         for case, rows in cases:
             with with_relay(cluster, pool_mode=mode) as (relay, _, client):
-                requests = marked(*(text for text, _ in case))
+                requests = marked_queries(*(text for text, _ in case))
                 warm_up(cluster, client, requests)
                 with relay.holding():
                     client.send(*requests)
                     relay.wait_for(len(requests))
                     harness.wait_until(lambda rows=rows: cluster.primary.one(COUNT_ITEMS) == rows, "the writes commit")
-                    relay.lose()
+                    relay.drop_held_connections()
                 found = outcomes(client, len(case))
                 assert found == [outcome for _, outcome in case], found
                 assert client.query(COUNT_ITEMS).one == str(rows)
@@ -222,16 +226,16 @@ def test_reads_after_one_that_the_standby_refuses_are_answered_in_order(cluster)
     for mode in MODES:
         with with_relay(cluster, 1, pool_mode=mode, **settings) as (relay, _, client):
             for start in ("SELECT 1", "BEGIN"):
-                warm_up(cluster, client, marked(*texts))
+                warm_up(cluster, client, marked_queries(*texts))
                 client.query(start)
                 with relay.holding():
-                    client.send(*marked(*texts))
+                    client.send(*marked_queries(*texts))
                     relay.wait_for(len(texts))
                 assert [client.answer().one for _ in texts] == [str(i + 1) for i in range(8)]
 
 
 @contextlib.contextmanager
-def blocked(cluster, relay, client, requests: list[bytes]):
+def blocked_pipeline(cluster, relay, client, requests: list[bytes]):
     """Sends the requests, one of which waits for a row lock until the block ends."""
     warm_up(cluster, client, requests)
     with cluster.primary.session() as holder:
@@ -248,8 +252,8 @@ BLOCKED_WRITE = "UPDATE blocker SET n = 1"
 
 def test_writes_that_were_sent_finish_after_a_disconnect(cluster):
     with with_relay(cluster, pool_mode="transaction", num_init_children=1) as (relay, gate, client):
-        with blocked(cluster, relay, client,
-                     marked(BLOCKED_WRITE, insert(1), insert(2), "BEGIN", insert(3), COUNT_ITEMS)):
+        with blocked_pipeline(cluster, relay, client,
+                              marked_queries(BLOCKED_WRITE, insert(1), insert(2), "BEGIN", insert(3), COUNT_ITEMS)):
             client.send(wire.TERMINATE).close()
         assert gate.one(COUNT_ITEMS) == 2
 
@@ -265,7 +269,7 @@ def wait_for_exit(cluster, pid: int) -> None:
 
 def test_reads_of_a_client_that_is_gone_leave_no_server_process_behind(cluster):
     for first in ([], [insert(1)]):
-        requests = marked(*first, *["TABLE blocker"] * 4)
+        requests = marked_queries(*first, *["TABLE blocker"] * 4)
         with (Gate(cluster, pool_mode="transaction", **ONE_SERVER) as gate, gate.wire() as client,
               cluster.primary.session() as holder):
             warm_up(cluster, client, requests)
@@ -278,7 +282,7 @@ def test_reads_of_a_client_that_is_gone_leave_no_server_process_behind(cluster):
 
 
 def test_queued_writes_of_a_terminated_session_do_not_start(cluster):
-    requests = marked(BLOCKED_WRITE, insert(1), insert(2))
+    requests = marked_queries(BLOCKED_WRITE, insert(1), insert(2))
     for by_shutdown in (False, True):
         with (Gate(cluster, **ONE_SERVER, **ACCESS) as gate, gate.wire() as client,
               cluster.primary.session() as holder):
@@ -303,7 +307,7 @@ def crashed_during(cluster, relay, client, requests: list[bytes], sent_count: in
         client.send(*requests)
         relay.wait_for(sent_count)
         cluster.primary.stop(signal.SIGQUIT)
-        relay.lose()
+        relay.drop_held_connections()
     try:
         yield
     finally:
@@ -312,15 +316,15 @@ def crashed_during(cluster, relay, client, requests: list[bytes], sent_count: in
 
 def test_a_block_of_reads_outlasts_a_restart(cluster):
     with with_relay(cluster, pool_mode="transaction", **ONE_SERVER) as (relay, gate, client):
-        with crashed_during(cluster, relay, client, marked("BEGIN", COUNT_ITEMS, "COMMIT"), 3):
+        with crashed_during(cluster, relay, client, marked_queries("BEGIN", COUNT_ITEMS, "COMMIT"), 3):
             gate.log.wait_for("node 0 .* is down")
         assert outcomes(client, 3) == ["ok T", "ok T", "ok I"]
 
 
 def test_writes_after_a_begin_that_cannot_be_repeated_do_not_commit(cluster):
     with (with_relay(cluster, pool_mode="transaction", failover_hold_timeout=1, **ONE_SERVER) as (relay, _, client),
-          crashed_during(cluster, relay, client, marked("BEGIN", COUNT_ITEMS, "SAVEPOINT s", insert(1), "ROLLBACK"),
-                         2)):
+          crashed_during(cluster, relay, client,
+                         marked_queries("BEGIN", COUNT_ITEMS, "SAVEPOINT s", insert(1), "ROLLBACK"), 2)):
         assert [client.read().fields()["C"] for _ in range(2)] == ["57P03", "08006"]
         assert client.is_closed()
 
@@ -329,7 +333,7 @@ def test_an_invalid_length_after_a_begin_ends_only_its_session(cluster):
     with Gate(cluster, pool_mode="transaction", **ONE_SERVER) as gate:
         for length in (0, 3, 2 ** 31, 2 ** 32 - 1):
             with gate.wire() as client:
-                for each in ("BEGIN", "COMMIT") * 3:  # the next BEGIN may be deferred
+                for each in ("BEGIN", "COMMIT") * 3:  # after three, pgtorii may delay sending BEGIN (defer_begin)
                     client.query(each)
                 assert client.ask(query("BEGIN"), b"Q" + length.to_bytes(4, "big")).status == "T"
                 assert client.answer().error["S"] == "FATAL"
@@ -338,7 +342,7 @@ def test_an_invalid_length_after_a_begin_ends_only_its_session(cluster):
 
 def test_shutdown_reports_queued_writes_as_unknown(cluster):
     with (with_relay(cluster) as (relay, gate, client),
-          blocked(cluster, relay, client, marked("BEGIN", BLOCKED_WRITE, "COMMIT"))):
+          blocked_pipeline(cluster, relay, client, marked_queries("BEGIN", BLOCKED_WRITE, "COMMIT"))):
         assert client.answer().status == "T"
         gate.stop(signal.SIGINT)
         assert client.answer().error["C"] == "08007"
@@ -346,19 +350,19 @@ def test_shutdown_reports_queued_writes_as_unknown(cluster):
 
 def test_resolve_commits_holds_back_a_pipelined_commit(cluster):
     with with_relay(cluster, resolve_commits="on") as (relay, _, client):
-        requests = marked("BEGIN", insert(1), insert(2), "COMMIT", insert(3))
+        requests = marked_queries("BEGIN", insert(1), insert(2), "COMMIT", insert(3))
         warm_up(cluster, client, requests)
         with relay.holding():
             client.send(*requests)
             relay.wait_for(3)
-            relay.lose()
+            relay.drop_held_connections()
         assert outcomes(client, 5) == ["40001 E"] * 3 + ["ok I"] * 2
         assert client.query("SELECT n FROM items").one == "3"
 
 
 def test_each_commit_with_a_canceled_wait_is_reported(cluster):
     cluster.run("DELETE FROM items")
-    requests = marked("BEGIN", insert(1), "COMMIT", insert(2), COUNT_ITEMS)
+    requests = marked_queries("BEGIN", insert(1), "COMMIT", insert(2), COUNT_ITEMS)
     cluster.primary.set("synchronous_standby_names", "absent")
     try:
         with Gate(cluster, weights=(1, 0)) as gate, gate.wire() as client:
@@ -368,7 +372,7 @@ def test_each_commit_with_a_canceled_wait_is_reported(cluster):
             assert outcomes(client, 2) == ["ok T"] * 2
             for _ in range(2):
                 cluster.primary.wait_for_backends("wait_event = 'SyncRep'")
-                cancel(gate.port, client)
+                send_cancel(gate.port, client)
                 assert outcomes(client, 1) == ["08007 I"]
             assert client.answer().one == "2"
     finally:
@@ -377,6 +381,7 @@ def test_each_commit_with_a_canceled_wait_is_reported(cluster):
 
 @contextlib.contextmanager
 def flooding(client, request: bytes, reads: bool):
+    """Sends `request` endlessly during the block. If `reads` is set, the replies are read and discarded."""
     def repeat(action):
         with contextlib.suppress(OSError):
             while action() != b"":
@@ -415,7 +420,7 @@ def test_memory_is_bounded_if_the_client_does_not_read(cluster):
             assert gate.rss() - before < 60e6
 
 
-def cancel(port: int, client) -> None:
+def send_cancel(port: int, client) -> None:
     with wire.Wire(port) as canceler:
         canceler.send(wire.cancel_request(client.pid, client.secret)).read_to_end()
 
@@ -441,12 +446,12 @@ def random_request(rng: random.Random, names: list[str]) -> bytes:
                        query(NAMED_STATEMENTS[name].replace("$1", str(value)))])
 
 
-def play_once(cluster, port: int, seed: int) -> list:
+def run_random_pipelines(cluster, port: int, seed: int) -> list:
     """Returns the answers to random pipelines and the final rows. One statement is canceled, and one terminated."""
     rng = random.Random(seed)
     found = []
 
-    def read(count: int) -> None:
+    def read_answers(count: int) -> None:
         for _ in range(count):
             found.append([(each.kind, each.fields()["C"] if each.kind in "EN" else (len(each.body), each.body[:80]))
                           for each in client.answer().messages if each.kind != "S"])
@@ -465,20 +470,20 @@ def play_once(cluster, port: int, seed: int) -> list:
             cuts = sorted(rng.sample(range(len(data)), 3))
             for start, end in zip([0, *cuts], [*cuts, None], strict=True):
                 client.send(data[start:end])
-            read(30)
+            read_answers(30)
             if event:
                 cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
             if event == "cancel":
-                cancel(port, client)
+                send_cancel(port, client)
             elif event:
                 cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock'")
-            read(30)
+            read_answers(30)
         return [*found, holder.rows("SELECT * FROM keys ORDER BY 1, 2")]
 
 
-def play(cluster, port: int, seed: int) -> list:
-    """PostgreSQL sends a cancel signal to the process and to its group, and so sometimes cancels two statements."""
-    runs = (play_once(cluster, port, seed) for _ in range(8))
+def answers_for_seed(cluster, port: int, seed: int) -> list:
+    """Repeats a run in which one cancel request hit two statements: PostgreSQL signals the process and its group."""
+    runs = (run_random_pipelines(cluster, port, seed) for _ in range(8))
     return next(run for run in runs if sum(("E", "57014") in answer for answer in run) <= 1)
 
 
@@ -489,6 +494,7 @@ def test_random_pipelines_match_a_direct_connection(cluster):
         for settings in (ONE_SERVER, causal, causal | INIT_CONF, causal | {"memory_cache_enabled": "on"}):
             with Gate(cluster, pool_mode=mode, **settings) as gate:
                 for _, seed in zip(range(2), seeds, strict=False):
-                    pairs = zip(play(cluster, cluster.primary.port, seed), play(cluster, gate.port, seed), strict=True)
+                    pairs = zip(answers_for_seed(cluster, cluster.primary.port, seed),
+                                answers_for_seed(cluster, gate.port, seed), strict=True)
                     for i, (direct, proxied) in enumerate(pairs):
                         assert direct == proxied, f"{mode} {settings}, seed {seed}, request {i}:\n{direct}\n{proxied}"

@@ -7,7 +7,7 @@ import harness
 import wire
 from gate import Gate
 from test_causal import paused
-from test_pipelines import MODES, cancel
+from test_pipelines import MODES, send_cancel
 from wire import SYNC, bind, execute, parse, query
 
 STANDBYS = 1
@@ -17,14 +17,14 @@ def prepare(cluster):
     cluster.run("CREATE TABLE kept (n int); CREATE TABLE other (n int)")
 
 
-def run(sql: str) -> bytes:
+def parse_bind_execute(sql: str) -> bytes:
     return parse(sql) + bind() + execute()
 
 
 def cancel_until_answered(gate, client) -> None:
-    """A cancel request that overtakes the statement has no effect."""
+    """Repeats the cancel request, because one that overtakes the statement has no effect."""
     def is_answered() -> bool:
-        cancel(gate.port, client)
+        send_cancel(gate.port, client)
         return bool(select.select([client.socket], [], [], 1)[0])
 
     harness.wait_until(is_answered, "the statement is canceled")
@@ -47,7 +47,7 @@ def test_a_cancel_during_a_catalog_lookup_aborts_the_transaction(cluster):
             for each in earlier[:2 - unsynced]:
                 client.query(each)
             for each in earlier[2 - unsynced:]:
-                client.send(run(each), wire.FLUSH).answer(until="C")
+                client.send(parse_bind_execute(each), wire.FLUSH).answer(until="C")
             holder.run("BEGIN; LOCK pg_policy, other")
             client.send(form("INSERT INTO other VALUES (2)"))
             cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
@@ -57,7 +57,7 @@ def test_a_cancel_during_a_catalog_lookup_aborts_the_transaction(cluster):
 
 
 def test_a_cancel_during_a_wait_for_replay_aborts_the_transaction(cluster):
-    """From the fourth transaction on, BEGIN is deferred. Some reads are the second part of their request."""
+    """Covers a delayed BEGIN (defer_begin, from the fourth transaction on), and a second read before one Sync."""
     for mode in MODES:
         settings = {"causal_reads": "session", "causal_reads_by_table": "on", "causal_reads_timeout": "60s"}
         with Gate(cluster, weights=(0, 1), pool_mode=mode, **settings) as gate, gate.wire() as client:
@@ -68,7 +68,7 @@ def test_a_cancel_during_a_wait_for_replay_aborts_the_transaction(cluster):
                 for _, first in itertools.product(range(3), (None, "TABLE kept")):
                     client.query("BEGIN")
                     if first:
-                        client.send(run(first), wire.FLUSH).answer(until="C")
-                    client.send(run("TABLE other"), SYNC)
+                        client.send(parse_bind_execute(first), wire.FLUSH).answer(until="C")
+                    client.send(parse_bind_execute("TABLE other"), SYNC)
                     cancel_until_answered(gate, client)
                     assert_aborted(cluster, client)

@@ -15,7 +15,7 @@ def prepare(cluster):
     cluster.run("CREATE TABLE t (s text)")
 
 
-def insert_of(row_count: int) -> str:
+def insert_with_rows(row_count: int) -> str:
     return "INSERT INTO t VALUES " + ",".join(f"('{number:0195}')" for number in range(row_count))
 
 
@@ -28,7 +28,7 @@ def test_a_streamed_statement_is_read_in_bounded_rounds(cluster):
                                         gate.directory / "calls", "-p", gate.process.pid], log.path, as_owner=False)
         if log.wait_for("attached|not permitted")[0] != "attached":
             raise harness.Skip("ptrace is not permitted")
-        sql = insert_of(50_000)
+        sql = insert_with_rows(50_000)
         for request in (wire.query(sql), wire.ask(sql), wire.ask("SELECT length($1)", sql)):
             assert not client.ask(request).error
         tracer.terminate()
@@ -40,7 +40,7 @@ def test_a_streamed_statement_is_read_in_bounded_rounds(cluster):
 
 
 def test_statements_that_side_threads_analyze_keep_their_own_effects(cluster):
-    sql = insert_of(5000)
+    sql = insert_with_rows(5000)
     with Gate(cluster, weights=(1,), worker_threads=1, pool_mode="transaction", num_init_children=1) as gate, \
             gate.wire() as first, gate.wire() as second:
         with gate.wire() as leaving:

@@ -21,7 +21,7 @@ DYNAMIC_CALL = f"SELECT dynamic('{WRITE}')"
 TEMPORARY = ("CREATE TEMP TABLE staged (v int) ON COMMIT DROP", "INSERT INTO staged VALUES (1), (2)")
 JOIN = "SELECT count(*) FROM staged JOIN t USING (v)"
 
-# Statements with their outcomes.
+# Statements that change no permanent definition, each with its SQLSTATE ("" for success).
 NO_DDL = {
     "a typo": ("SELCT 1", "42601"),
     "a typo in Parse": (("SELCT 1",), "42601"),
@@ -36,7 +36,7 @@ DDL = {
 }
 
 
-def audit(clauses: str = "SECURITY DEFINER SET search_path = public") -> str:
+def audit_trigger(clauses: str = "SECURITY DEFINER SET search_path = public") -> str:
     return f"""CREATE TABLE audit (name text, at timestamptz, who text, v int);
         CREATE FUNCTION log_row() RETURNS trigger LANGUAGE plpgsql {clauses} AS
             'BEGIN INSERT INTO audit VALUES (TG_TABLE_NAME, now(), session_user, NEW.v); RETURN NEW; END';
@@ -50,7 +50,7 @@ def make_tables(stage: Stage, count: int, schema: str = "public") -> list[str]:
     return [f"SELECT v FROM k{n}" for n in range(count)]
 
 
-def connected(stage: Stage, **startup) -> wire.Wire:
+def warm_client(stage: Stage, **startup) -> wire.Wire:
     """A client whose pool has a connection to each server."""
     client = stage.client(**startup)
     run(client, "SELECT 1", ON_PRIMARY + "SELECT 1")
@@ -68,11 +68,11 @@ def check_no_overhead(stage: Stage, definitions: str, *requests: str | tuple) ->
 
 
 def test_audit_triggers_add_no_statement(cluster):
-    play(cluster, check_no_overhead, UNCACHED, {"SECURITY DEFINER with a path": (audit(), WRITE)}, variants={
-        "a path": (audit("SET search_path = public"), WRITE),
-        "SECURITY DEFINER": (audit("SECURITY DEFINER"), (WRITE,)),
-        "in a transaction": (audit(), "BEGIN", WRITE, "COMMIT"),
-        "without clauses": (audit(""), WRITE)})
+    play(cluster, check_no_overhead, UNCACHED, {"SECURITY DEFINER with a path": (audit_trigger(), WRITE)}, variants={
+        "a path": (audit_trigger("SET search_path = public"), WRITE),
+        "SECURITY DEFINER": (audit_trigger("SECURITY DEFINER"), (WRITE,)),
+        "in a transaction": (audit_trigger(), "BEGIN", WRITE, "COMMIT"),
+        "without clauses": (audit_trigger(""), WRITE)})
 
 
 def test_password_hashing_adds_no_statement(cluster):
@@ -97,13 +97,13 @@ def test_tables_dropped_on_commit_add_no_statement(cluster):
 
 def test_one_server_with_session_pooling_gets_no_catalog_query(cluster):
     def run_case(stage):
-        stage.define(COUNTER_TABLE + OTHER_RELATIONS + DYNAMIC_FUNCTION + audit())
+        stage.define(COUNTER_TABLE + OTHER_RELATIONS + DYNAMIC_FUNCTION + audit_trigger())
         meter = Meter(stage)
-        client = connected(stage)
+        client = warm_client(stage)
         with meter.counting() as cost:
             meter.run(client, READ, WRITE, ("TABLE summary",), DYNAMIC_CALL, "BEGIN", *TEMPORARY, JOIN, "COMMIT",
                       "CREATE TABLE unrelated ()", "TABLE unrelated")
-            time.sleep(0.3)  # a periodic check would be due
+            time.sleep(0.3)  # longer than catalog_check_interval
             meter.run(client, READ)
         assert not cost.statements and not cost.connections, cost
 
@@ -125,7 +125,7 @@ def test_dynamic_sql_adds_one_round_trip(cluster):
 def test_a_statistics_report_that_is_due_neither_hides_ddl_nor_counts_as_ddl(cluster):
     def run_case(stage):
         def run_after_a_pause(*requests):
-            time.sleep(1.1)  # longer than the interval of reports in every version
+            time.sleep(1.1)  # longer than a backend's interval of statistics reports in every version
             meter.run(client, *requests)
 
         stage.define(COUNTER_TABLE + OTHER_RELATIONS + DYNAMIC_FUNCTION + "CREATE VIEW shown AS SELECT v FROM t")
@@ -190,7 +190,7 @@ def test_clients_that_disconnect_at_once_cost_no_connections(cluster):
         assert not cost.connections and not cost.cancels, cost
 
     play(cluster, run_case, TRANSACTIONS,
-         {"an audit trigger": (audit(), WRITE), "dynamic SQL": (DYNAMIC_FUNCTION, DYNAMIC_CALL)},
+         {"an audit trigger": (audit_trigger(), WRITE), "dynamic SQL": (DYNAMIC_FUNCTION, DYNAMIC_CALL)},
          num_init_children=1)
 
 
@@ -200,7 +200,7 @@ def test_workers_and_users_share_lookups(cluster):
     def run_case(stage, users, lookups):
         reads = make_tables(stage, 10)
         meter = Meter(stage)
-        first, *others = (connected(stage, user=user) for user in users)
+        first, *others = (warm_client(stage, user=user) for user in users)
         meter.run(first, *reads)
         with meter.counting() as cost:
             for client in others:
@@ -263,11 +263,11 @@ def test_more_tables_than_the_cache_holds_cost_lookups_but_no_checks(cluster):
 
 
 def check_reader_cost(stage: Stage, changes: dict, tables: int, lookups: int) -> None:
-    """Counts from before each change until all tables have been read again."""
+    """Limits the round trips to the primary from before each change until all tables have been read again."""
     reads = make_tables(stage, tables)
     stage.define(OTHER_RELATIONS)
     meter = Meter(stage)
-    reader, changer = connected(stage), connected(stage)
+    reader, changer = warm_client(stage), warm_client(stage)
     meter.run(reader, *reads)
     too_high = {}
     for name, (request, wanted) in changes.items():
@@ -299,7 +299,7 @@ def test_cached_results_survive_changes_of_other_objects(cluster):
         for name, (request, wanted) in (NO_DDL | DDL).items():
             stage.warm_up(reader, READ)
             expect(changer, request, wanted)
-            run(changer, "SHOW POOL_PINS")  # until its state check ends, it holds the only connections
+            run(changer, "SHOW POOL_PINS")  # waits out its session state check, which holds the only connections
             if not stage.is_hit(reader, READ):
                 invalidated_by.append(name)
         assert not invalidated_by, invalidated_by
@@ -325,7 +325,7 @@ def test_a_slow_lookup_finishes_in_the_background(cluster):
 
         stage.define(COUNTER_TABLE + "CREATE FUNCTION one() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
         meter = Meter(stage)
-        client, locker = connected(stage), stage.direct(application_name="harness")
+        client, locker = warm_client(stage), stage.direct(application_name="harness")
         wait_for_balancing("SELECT inet_server_port() FROM t")
         read = "SELECT inet_server_port() FROM one()"
         mark = cluster.primary.log.mark()
@@ -333,7 +333,7 @@ def test_a_slow_lookup_finishes_in_the_background(cluster):
             run(locker, "BEGIN", "LOCK pg_catalog.pg_aggregate")
             client.send(wire.query(read))
             cluster.primary.log.wait_for(re.escape(read), mark)
-            time.sleep(1.2)  # far beyond the timeout
+            time.sleep(1.2)  # far beyond catalog_wait_timeout
             run(locker, "ROLLBACK")
             assert client.answer().one == str(cluster.primary.port)
             wait_for_balancing(read)
@@ -361,7 +361,7 @@ def test_lookups_that_keep_failing_back_off_and_end_in_a_warning(cluster):
     play(cluster, run_case, TRANSACTIONS, worker_threads=1, **NO_CATALOG_CHECKS)
 
 
-# The periodic check --------------------------------------------------------------------------------------------------
+# The periodic check for catalog changes (catalog_check_interval) -----------------------------------------------------
 
 def test_the_periodic_check_does_not_read_unused_objects(cluster):
     def run_case(stage):
@@ -418,7 +418,7 @@ def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(clust
 def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
     def run_case(stage):
         def read_all():
-            stage.define(WRITE)  # without a commit, a check reads no object
+            stage.define(WRITE)  # without a commit, the periodic catalog check reads no object
             time.sleep(0.25)
             for client in clients:
                 meter.run(client, ON_PRIMARY + READ)
@@ -438,22 +438,22 @@ def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
 
 def test_metrics_count_internal_queries_by_purpose(cluster):
     def run_case(stage):
-        def values(name: str) -> dict[str, float]:
+        def metric_by_purpose(name: str) -> dict[str, float]:
             with urllib.request.urlopen(f"http://127.0.0.1:{stage.gate.rest_port}/metrics") as answer:
                 found = re.findall(rf'^{name}{{purpose="(\w+)"}} (\S+)$', answer.read().decode(), re.MULTILINE)
             return {purpose: float(value) for purpose, value in found}
 
-        def counts_all(name: str) -> bool:
+        def counts_every_purpose(name: str) -> bool:
             for client in clients:
                 run(client, READ, DYNAMIC_CALL)
-            return purposes <= {purpose for purpose, value in values(name).items() if value > 0}
+            return purposes <= {purpose for purpose, value in metric_by_purpose(name).items() if value > 0}
 
         stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION)
         clients = [stage.client(), stage.client()]
         run(clients[0], "SET work_mem = '5MB'")
         for name in ("pgtorii_internal_queries_total", "pgtorii_internal_query_seconds_total"):
-            assert purposes <= set(values(name)), f"{name}: {values(name)}"
-            harness.wait_until(lambda metric=name: counts_all(metric), f"{name} has grown for each purpose")
+            assert purposes <= set(metric_by_purpose(name)), f"{name}: {metric_by_purpose(name)}"
+            harness.wait_until(lambda metric=name: counts_every_purpose(metric), f"{name} has grown for each purpose")
 
     purposes = {"catalog_lookup", "catalog_check", "state_check", "session_setup"}
     play(cluster, run_case, TRANSACTIONS, rest_open_metrics="on", catalog_check_interval="100ms")

@@ -14,12 +14,12 @@ from scenario import PORT_QUERY, AdminGate, prepared
 from stage import Memcached
 from test_atomicity import meanwhile
 from test_causal import READS, is_seen, marks_of, paused, resume, served
-from test_discovery import BY_DNS, DNS_NAME, PODS, Discovering, pods
+from test_discovery import BY_DNS, DNS_NAME, PODS, DiscoveryProxy, pod_relays
 from wire import FLUSH, SYNC, bind, describe_statement, execute, parse, query
 
 STANDBYS = 2
 TEST_LIMIT = 60
-# A read that waits in vain hangs its test.
+# With this timeout, a read that waits for a standby in vain hangs its test instead of falling back to the primary.
 LONG_WAIT = {"causal_reads": "cluster", "causal_reads_timeout": "3600s"}
 LSN_SAMPLE_SQL = "pg_current_wal_insert_lsn() l"
 _numbers = itertools.count(1)
@@ -30,6 +30,7 @@ def prepare(cluster):
 
 
 def insert(writer) -> int:
+    """Inserts a new unique number into the table `seen`, and returns it."""
     number = next(_numbers)
     writer.run(f"INSERT INTO seen VALUES ({number})")
     return number
@@ -44,7 +45,7 @@ def ports_of(servers) -> set[int]:
 
 
 @contextlib.contextmanager
-def changed(servers, name: str, value: str, original: str):
+def temporary_setting(servers, name: str, value: str, original: str):
     for each in servers:
         each.set(name, value)
     try:
@@ -77,7 +78,7 @@ def by_a_prepared_statement(client, commit):
     return client.ask(bind(str(commit()), statement="p"), execute(), SYNC).one
 
 
-def by_execute(client, commit):
+def read_by_sql_execute(client, commit):
     client.query("PREPARE q (int) AS SELECT count(*) FROM seen WHERE n = $1")
     client.query("EXECUTE q (0)")
     return client.query(f"EXECUTE q ({commit()})").one
@@ -88,7 +89,7 @@ def later_before_one_sync(client, commit):
     return client.ask(bind(str(commit())), execute(), SYNC).one
 
 
-def after_describe(client, commit):
+def read_after_describe(client, commit):
     client.send(parse("SELECT count(*) FROM seen WHERE n = $1"), describe_statement(), FLUSH).answer(until="T")
     return client.ask(bind(str(commit())), execute(), SYNC).one
 
@@ -103,7 +104,8 @@ def by_describing_a_new_table(client, commit):
 
 READ_FORMS = {each.__name__: lambda client, commit, read=each: read(client, commit()) for each in READS} | {
     each.__name__: each for each in (later_in_a_transaction, after_a_deferred_begin, by_a_prepared_statement,
-                                     by_execute, later_before_one_sync, after_describe, by_describing_a_new_table)}
+                                     read_by_sql_execute, later_before_one_sync, read_after_describe,
+                                     by_describing_a_new_table)}
 
 
 def stale_forms(cluster, gate: Gate, writer: harness.Session) -> set[str]:
@@ -154,21 +156,22 @@ def test_a_pipeline_shares_an_lsn_sample_but_not_with_later_requests(cluster):
         with paused(standby):
             with harness.stalled(pid), gate.session() as other:
                 harness.wait_until_read(client.send(query(is_seen(0)) * 2).socket)
-                other.one(PORT_QUERY)  # its sample covers the first two reads
+                other.one(PORT_QUERY)  # fetches the primary's LSN, which also serves the two reads above
                 harness.wait_until_read(client.send(query(is_seen(insert(cluster.primary)))).socket)
             assert [client.answer().one for _ in range(2)] == ["0", "0"]
         assert client.answer().one == "1"
 
 
 def test_standbys_serve_two_instances_under_steady_writes(cluster):
-    def check(writing: Gate, reading: Gate):
+    def check_reads_on_standbys(writing: Gate, reading: Gate):
         with writing.session() as writer, reading.session() as reader:
             assert {port_that_shows(reader, insert(writer)) for _ in range(60)} <= ports_of(cluster.standbys)
 
     with Gate(cluster, **LONG_WAIT) as one, Gate(cluster, pool_mode="transaction", **LONG_WAIT) as other, \
-            changed(cluster.standbys, "recovery_min_apply_delay", "5ms", "0"), \
+            temporary_setting(cluster.standbys, "recovery_min_apply_delay", "5ms", "0"), \
             cluster.primary.session() as direct, meanwhile(lambda: insert(direct)):
-        harness.run_in_parallel(*[lambda: check(one, other), lambda: check(other, one)] * 2)
+        harness.run_in_parallel(*[lambda: check_reads_on_standbys(one, other),
+                                  lambda: check_reads_on_standbys(other, one)] * 2)
 
 
 def test_a_read_waits_by_default_and_keeps_to_its_redirect(cluster):
@@ -183,7 +186,7 @@ def test_a_read_waits_by_default_and_keeps_to_its_redirect(cluster):
 
 
 def test_wal_without_commits_holds_no_read_back(cluster):
-    """Replay is paused, so that a flush cannot help."""
+    """Replay is paused, so the standbys cannot reach the primary's LSN even if its WAL is flushed."""
     with Gate(cluster, **LONG_WAIT) as gate, gate.session() as reader, cluster.primary.session() as unfinished:
         number = insert(cluster)
         unfinished.run("BEGIN")
@@ -233,7 +236,7 @@ def test_reloads_apply_to_open_sessions(cluster):
 
 
 def test_concurrent_reads_share_lsn_samples(cluster):
-    """Prints how many samples the primary runs for each read. Polls are too rare to contribute."""
+    """Prints how often the primary's LSN is queried for each read. causal_reads_poll is too long to contribute."""
     with AdminGate(cluster, causal_reads_poll="10s", num_init_children=34, max_pool=1, **LONG_WAIT) as gate:
         gate.write_files({"read.sql": is_seen(0)})
         gate.one(is_seen(0))
@@ -304,8 +307,8 @@ def test_a_commit_that_becomes_visible_without_new_wal_invalidates_results(clust
                    for node in (1, 2)}
     with Gate(cluster, weights=(1, 0, 0), memory_cache_enabled="on", **no_standbys, **LONG_WAIT) as gate, \
             gate.session() as reader, wire.Wire(primary.port).log_in(user="postgres") as writer:
-        with changed([primary], "synchronous_standby_names", "absent", ""):
-            primary.run("CHECKPOINT")  # the checkpointer announces the setting
+        with temporary_setting([primary], "synchronous_standby_names", "absent", ""):
+            primary.run("CHECKPOINT")  # commits wait only after the checkpointer has read the setting
             writer.send(query(f"INSERT INTO seen VALUES ({number})"))
             primary.wait_for_backends("wait_event = 'SyncRep'")
             until_cached(reader, is_seen(number), 0)
@@ -326,7 +329,7 @@ def test_reads_need_a_primary():
         primary.stop()
         with Gate(cluster, waits=False, failover_hold_timeout=1, **LONG_WAIT) as gate:
             gate.log.wait_for("standby node is 1")
-            with wire.Wire(gate.port) as pinned:  # it could never leave the standby
+            with wire.Wire(gate.port) as pinned:  # pass-through authentication would tie it to the standby
                 assert "causal_reads" in pinned.prove("secret", user="unlisted", database="postgres").error["D"]
             with gate.session() as reader:
                 reader.fails("57P03", is_seen(number))
@@ -340,11 +343,12 @@ def test_reads_need_a_primary():
                     assert port_that_shows(reader, insert(primary)) == primary.port
                 harness.wait_until(lambda: reader.one(PORT_QUERY) == standby.port, "the standby serves again")
             with gate.wire() as client, meanwhile(lambda: client.query(PORT_QUERY)):
-                primary.stop(signal.SIGTERM)  # a smart shutdown waits for the sampler's connection
+                primary.stop(signal.SIGTERM)  # a smart shutdown waits for the connection that polls the LSN
 
 
 def test_a_standby_that_keeps_the_sampler_awake_does_not_hide_writes_from_it(cluster):
-    """No health check changes the cluster state, and no read waits: either would wake all tasks of the sampler."""
+    """The sampler polls LSNs with one task per server. A health check that changes the cluster state, or a waiting
+    read, would wake all tasks, so this test has neither."""
     primary, standby, _ = cluster.servers
     cluster.run("CREATE ROLE sampler LOGIN IN ROLE pg_monitor")
     with Gate(cluster, weights=(1, 0, 0), causal_reads="global", causal_reads_poll="1ms", causal_reads_timeout="3600s",
@@ -358,7 +362,7 @@ def test_a_standby_that_keeps_the_sampler_awake_does_not_hide_writes_from_it(clu
         gate.log.wait_for("could not get the WAL position of node 1")
         mark = primary.log.mark()
         insert(writer)
-        # The primary's task would sleep for 30 seconds.
+        # Unless the write wakes it, the task that polls the primary's LSN sleeps for 30 seconds.
         harness.wait_until(lambda: primary.statements(mark, LSN_SAMPLE_SQL), "the primary is sampled", seconds=20)
 
 
@@ -381,13 +385,13 @@ def test_the_sampler_follows_the_address_of_the_primary():
 
 
 def test_a_discovered_standby_does_not_inherit_the_lsn_of_its_node_id():
-    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster):
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pod_relays(cluster):
         prepare(cluster)
         primary, first, second = cluster.servers
         second.pause_replay()
         number = insert(primary)
         names.publish(DNS_NAME, *PODS[:2])
-        with Discovering(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="cluster") as gate, \
+        with DiscoveryProxy(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="cluster") as gate, \
                 gate.session() as reader:
             gate.until(lambda: port_that_shows(reader, number) == first.port, "the first standby serves")
             node = gate.servers()["standby1"]["id"]

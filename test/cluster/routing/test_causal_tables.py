@@ -68,7 +68,8 @@ READS = [f"SELECT max(n) FROM {table}"
 READ_UNWRITTEN = "SELECT current_setting('port') FROM quiet"
 
 
-def by_table(cluster, **settings) -> Gate:
+def by_table_proxy(cluster, **settings) -> Gate:
+    """Returns a pgtorii with causal_reads_by_table on."""
     # A periodic catalog check that finds a changed pg_class row, as after TRUNCATE or REFRESH, makes all earlier writes
     # count for all tables. A read of an unwritten table would then go to the primary.
     return Gate(cluster, causal_reads_by_table="on", **NO_CATALOG_CHECKS, **settings)
@@ -85,7 +86,8 @@ def run(client, *statements):
     return [row for each in answers for row in each.rows]
 
 
-def step(sql):
+def unsynced(sql):
+    """Returns Parse, Bind and Execute for `sql`, without a Sync."""
     return parse(sql) + bind() + execute()
 
 
@@ -94,20 +96,21 @@ def read_prepared(client, sql):
 
 
 def read_after_flush(client, sql):
-    client.send(step(READ_UNWRITTEN), FLUSH).answer(until="C")
-    return client.ask(step(sql), SYNC).rows[0]
+    client.send(unsynced(READ_UNWRITTEN), FLUSH).answer(until="C")
+    return client.ask(unsynced(sql), SYNC).rows[0]
 
 
-# Most of these forms begin with a read that any standby may serve.
+# Ways to send a read and get its row. Most begin with a read that any standby may serve.
 READ_FORMS = (lambda client, sql: run(client, sql)[0],
               lambda client, sql: client.ask(wire.ask(sql)).rows[0],
-              lambda client, sql: client.ask(step(READ_UNWRITTEN), step(sql), step(READ_UNWRITTEN), SYNC).rows[1],
+              lambda client, sql: client.ask(unsynced(READ_UNWRITTEN), unsynced(sql), unsynced(READ_UNWRITTEN),
+                                             SYNC).rows[1],
               lambda client, sql: run(client, f"{READ_UNWRITTEN}; {sql}")[-1],
               lambda client, sql: run(client, "BEGIN READ ONLY", READ_UNWRITTEN, sql, "COMMIT")[-1],
               lambda client, sql: run(client, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",
                                       READ_UNWRITTEN, sql, "COMMIT")[-1],
-              lambda client,
-              sql: run(client, "BEGIN", READ_UNWRITTEN, f"DECLARE c CURSOR FOR {sql}", "FETCH c", "COMMIT")[-1],
+              lambda client, sql: run(client, "BEGIN", READ_UNWRITTEN, f"DECLARE c CURSOR FOR {sql}",
+                                      "FETCH c", "COMMIT")[-1],
               read_prepared, read_after_flush)
 
 
@@ -125,7 +128,7 @@ def catch_up(cluster, client) -> None:
 def check_all_writes(cluster, seed, **settings):
     """After each write, with replay paused, every read must give what the primary gives."""
     rng = random.Random(seed)
-    with by_table(cluster, causal_reads_timeout=0, **settings) as gate, gate.wire() as reader, \
+    with by_table_proxy(cluster, causal_reads_timeout=0, **settings) as gate, gate.wire() as reader, \
             gate.wire() as other, wire.Wire(cluster.primary.port).log_in(user="postgres") as primary:
         writer = other if settings["causal_reads"] == "global" else reader
         for write in rng.sample(KNOWN_WRITES + OTHER_WRITES, len(KNOWN_WRITES + OTHER_WRITES)):
@@ -136,7 +139,7 @@ def check_all_writes(cluster, seed, **settings):
                 for sql in (each.replace("#", number) for each in write):
                     assert writer.ask(rng.choice((query, wire.ask))(sql)).error is None, sql
                 assert write in OTHER_WRITES or is_on_standby(cluster, reader), (seed, write)
-                # The last one has unknown effects, and so counts as a write of all tables.
+                # top_of() comes last: its dynamic SQL has unknown effects, and so counts as a write of all tables.
                 for sql in (*rng.sample(READS, len(READS)), "SELECT top_of('audit')"):
                     for form in (0, rng.randrange(len(READ_FORMS))):
                         assert READ_FORMS[form](reader, sql) == run(primary, sql)[0], (seed, write, sql, form)
@@ -156,7 +159,7 @@ def test_no_read_is_stale_with_the_query_cache(cluster):
 
 def test_a_snapshot_taken_by_a_read_of_an_unchanged_table_has_all_writes(cluster):
     for options in ("", r"-c default_transaction_isolation=repeatable\ read"):
-        with by_table(cluster, causal_reads="global") as gate, gate.wire(options=options) as client:
+        with by_table_proxy(cluster, causal_reads="global") as gate, gate.wire(options=options) as client:
             catch_up(cluster, client)
             with paused(*cluster.standbys):
                 number = run(client, f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n")[0]
@@ -167,30 +170,30 @@ def test_a_snapshot_taken_by_a_read_of_an_unchanged_table_has_all_writes(cluster
 
 def test_a_request_goes_to_the_standby_that_suits_all_its_reads(cluster):
     own, other = (str(standby.port) for standby in cluster.standbys)
-    with by_table(cluster, causal_reads="global", causal_reads_timeout=LONG,
-                  user_redirect_preference_list="postgres:1") as gate, gate.wire() as client:
+    with by_table_proxy(cluster, causal_reads="global", causal_reads_timeout=LONG,
+                        user_redirect_preference_list="postgres:1") as gate, gate.wire() as client:
         run(client, READS[0])
         catch_up(cluster, client)
         harness.wait_until(lambda: client.query(READ_UNWRITTEN).one == own, "its own standby is current")
         with paused(cluster.standbys[0]):
             number = client.query(f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n").one
-            rows = client.ask(step(READ_UNWRITTEN), step(READS[0]), step(READ_UNWRITTEN), SYNC).rows
+            rows = client.ask(unsynced(READ_UNWRITTEN), unsynced(READS[0]), unsynced(READ_UNWRITTEN), SYNC).rows
             assert rows == [(other,), (number,), (other,)]
             assert client.query(READ_UNWRITTEN).one == own
 
 
 def test_an_open_pipeline_sees_later_writes(cluster):
-    with by_table(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
+    with by_table_proxy(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
         catch_up(cluster, reader)
         with paused(*cluster.standbys):
-            reader.send(step(READ_UNWRITTEN), FLUSH).answer(until="C")
+            reader.send(unsynced(READ_UNWRITTEN), FLUSH).answer(until="C")
             number = run(writer, f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n")
-            assert reader.ask(step(READS[0]), SYNC).rows == number
+            assert reader.ask(unsynced(READS[0]), SYNC).rows == number
 
 
 def test_a_triggers_writes_are_tracked_before_its_creation_is_reported(cluster):
     cluster.run("CREATE TABLE late (n int)")
-    with by_table(cluster, causal_reads="global") as gate, gate.wire() as client, gate.wire() as migration, \
+    with by_table_proxy(cluster, causal_reads="global") as gate, gate.wire() as client, gate.wire() as migration, \
             cluster.primary.session() as locker:
         run(client, "INSERT INTO late VALUES (0)", "SELECT max(n) FROM audit")
         locker.run("SELECT pg_advisory_lock(1)")
@@ -207,11 +210,12 @@ def test_a_triggers_writes_are_tracked_before_its_creation_is_reported(cluster):
 
 
 def test_a_commit_is_tracked_although_its_connection_is_lost(cluster):
-    with by_table(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
+    with by_table_proxy(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
         catch_up(cluster, reader)
         with paused(*cluster.standbys):
             number = next(_numbers)
-            writer.send(step(f"INSERT INTO plain VALUES ({number})"), step("COMMIT"), step("SELECT pg_sleep(60)"), SYNC)
+            writer.send(unsynced(f"INSERT INTO plain VALUES ({number})"), unsynced("COMMIT"),
+                        unsynced("SELECT pg_sleep(60)"), SYNC)
             cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
             cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
             writer.answer(until="E")
@@ -236,8 +240,8 @@ def test_a_read_waits_only_if_the_configuration_asks_for_it(cluster):
             count += is_on_standby(cluster, client)
         return count
 
-    with by_table(cluster, weights=(1, 1, 1), causal_reads="session", causal_reads_poll="10s",
-                  user_redirect_preference_list="postgres:standby") as gate, gate.wire() as client:
+    with by_table_proxy(cluster, weights=(1, 1, 1), causal_reads="session", causal_reads_poll="10s",
+                        user_redirect_preference_list="postgres:standby") as gate, gate.wire() as client:
         assert count_on_standbys(client) <= 5
         gate.reload(backend_weight0=0)
         # After one wait of 100 ms, the standbys count as lagging until the next poll.
@@ -247,12 +251,12 @@ def test_a_read_waits_only_if_the_configuration_asks_for_it(cluster):
 
 
 def test_a_read_does_not_wait_for_standbys_with_a_large_lag(cluster):
-    with by_table(cluster, causal_reads="session", causal_reads_poll="20ms") as gate, gate.wire() as client:
+    with by_table_proxy(cluster, causal_reads="session", causal_reads_poll="20ms") as gate, gate.wire() as client:
         catch_up(cluster, client)
         with paused(*cluster.standbys):
             run(client, "UPDATE quiet SET n = 1")
             mark = cluster.standbys[0].log.mark()
             assert not any(is_on_standby(cluster, client) for _ in range(200))
-            # Each wait would last for five polls.
+            # If the 200 reads had waited, each would have lasted for five polls of the standby's LSN.
             assert 0 < len(cluster.standbys[0].statements(mark, "pg_stat_get_wal_receiver")) < 500
         harness.wait_until(lambda: is_on_standby(cluster, client), "the session reads from its standby again")

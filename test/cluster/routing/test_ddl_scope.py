@@ -36,7 +36,7 @@ PROBES = [READ, "UPDATE t SET v = 1", "SELECT logged(1)", "INSERT INTO prices DE
           "SELECT -v FROM t", "SELECT v::int FROM moods", "SELECT spare(1)",
           "SELECT 1::checked", "SELECT '{1}'::_checked",
           "INSERT INTO typed VALUES (1)", "SELECT NULL::typed", "SELECT NULL::part1", "INSERT INTO guarded VALUES (1)"]
-# Each step changes the effects of a probe.
+# Each step changes what EXPLAIN (ROUTE) reports for at least one statement in PROBES.
 DDL_STEPS = [
     "ALTER FUNCTION spare OWNER TO app", "ALTER FUNCTION spare RENAME TO gone", "ALTER ROUTINE gone RENAME TO spare",
     "ALTER FUNCTION spare SET SCHEMA closed", "ALTER FUNCTION closed.spare SET SCHEMA public", "DROP ROUTINE spare",
@@ -91,18 +91,18 @@ def test_effects_after_ddl_match_those_after_a_full_invalidation(cluster):
         client = stage.client(user="app", options="-c search_path=app,closed,public,pg_catalog")
         changer = stage.client()
 
-        def effects() -> dict[str, list[str]]:
+        def reported_effects() -> dict[str, list[str]]:
             return {each: [row[0] for row in client.query(f"EXPLAIN (ROUTE) {each}").rows
                            if row[0].startswith(("Reads:", "Writes:", "Session state:", "Catalog:"))]
                     for each in PROBES}
 
-        before = effects()
+        before = reported_effects()
         for step in DDL_STEPS:
             run(changer, step if int(stage.oracle("SHOW server_version_num")) >= 140000
                 else step.removesuffix(" CONCURRENTLY"))
-            after = effects()
+            after = reported_effects()
             run(changer, INVALIDATE_ALL)
-            wanted = effects()
+            wanted = reported_effects()
             assert after == wanted, (step, [(each, after[each], wanted[each]) for each in PROBES
                                             if after[each] != wanted[each]])
             assert after != before, f"no probe shows {step}"
@@ -129,12 +129,12 @@ def test_a_changed_type_invalidates_results(cluster):
 
 
 def test_a_function_analyzed_by_its_old_source_leaks_no_state(cluster):
-    def source(expression: str) -> str:
+    def function_running(expression: str) -> str:
         return ("CREATE OR REPLACE FUNCTION f() RETURNS int STABLE LANGUAGE plpgsql AS"
                 f" $$ BEGIN PERFORM {expression}; RETURN 1; END $$;")
 
     def run_case(stage, directly, *requests):
-        stage.define(COUNTER_TABLE + source("1") + """CREATE TABLE other ();
+        stage.define(COUNTER_TABLE + function_running("1") + """CREATE TABLE other ();
             CREATE FUNCTION g() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM f(); RETURN NEW; END';
             CREATE CONSTRAINT TRIGGER g AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION g()""")
         client = stage.client()
@@ -145,11 +145,11 @@ def test_a_function_analyzed_by_its_old_source_leaks_no_state(cluster):
         expect(stage.client(), "SELECT count(*), current_setting('work_mem') = '777kB' FROM pg_locks"
                                " WHERE locktype = 'advisory'", "0,f")
 
-    call, sets = ON_PRIMARY + "SELECT f() FROM t", source("set_config('work_mem', '777', false)")
+    call, sets = ON_PRIMARY + "SELECT f() FROM t", function_running("set_config('work_mem', '777', false)")
     play(cluster, run_case, CACHED_TRANSACTIONS, {
         "other DDL hides a direct change": (sets, call, "DROP TABLE other CASCADE"),
         "a cursor": (READ, "BEGIN", f"DECLARE c CURSOR FOR {call}", sets, "FETCH c", "COMMIT"),
-        "a deferred trigger": (READ, "BEGIN", "INSERT INTO t VALUES (1)", source("pg_advisory_lock(7)"),
+        "a deferred trigger": (READ, "BEGIN", "INSERT INTO t VALUES (1)", function_running("pg_advisory_lock(7)"),
                                "SET CONSTRAINTS ALL IMMEDIATE", "ROLLBACK"),
     }, num_init_children=1, worker_threads=1, **NO_CATALOG_CHECKS)
 
@@ -368,7 +368,7 @@ def test_a_lagging_standby_plans_again_once_it_has_the_table_that_hides_another(
 
 
 def test_a_burst_of_lookups_sees_the_ddl_between_them(cluster):
-    """Such lookups share a transaction, in which the server does not update its caches."""
+    """Catalog lookups in quick succession share a transaction, in which the server does not update its caches."""
     def run_case(stage):
         stage.define(SCHEMA + "CREATE FUNCTION key_of(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT logged($1)';"
                      "CREATE TABLE keyed (v int) PARTITION BY LIST (key_of(v))")

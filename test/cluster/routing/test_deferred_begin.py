@@ -28,7 +28,7 @@ WARM_UP = ("BEGIN", "INSERT INTO t SELECT WHERE false", "COMMIT") * 3
 WRITE = "INSERT INTO t VALUES (current_user || current_setting('app.uid')) RETURNING v"
 
 
-def read_only(client: wire.Wire, count: int = 4, role: str = "seller") -> None:
+def run_read_transactions(client: wire.Wire, count: int = 4, role: str = "seller") -> None:
     for _ in range(count):
         run(client, "BEGIN", (SET_TENANT, role, "1"), READ, "COMMIT")
 
@@ -39,8 +39,9 @@ def send_with_begin(client: wire.Wire, request: bytes) -> wire.Wire:
     return client
 
 
-def open_deferred(client: wire.Wire, role: str = "seller") -> None:
-    read_only(client, role=role)
+def begin_deferred(client: wire.Wire, role: str = "seller") -> None:
+    """Opens a transaction whose BEGIN is not sent to the primary, because the earlier ones have only read."""
+    run_read_transactions(client, role=role)
     run(client, "BEGIN", (SET_TENANT, role, "7"), READ)
 
 
@@ -55,9 +56,9 @@ def test_reading_transactions_skip_the_primary_unless_defer_begin_is_off(cluster
     def run_case(stage: Stage, count: int) -> None:
         stage.define(TABLE)
         client = stage.client(user="member")
-        read_only(client, 10)
+        run_read_transactions(client, 10)
         mark = cluster.primary.log.mark()
-        read_only(client, 5)
+        run_read_transactions(client, 5)
         log = cluster.primary.log.since(mark)
         assert [log.count(each) for each in ("BEGIN", "app.uid", "COMMIT")] == [count] * 3
 
@@ -67,6 +68,7 @@ def test_reading_transactions_skip_the_primary_unless_defer_begin_is_off(cluster
 
 def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
     def unsynced(sql: str) -> bytes:
+        """Returns Parse, Bind and Execute for `sql`, without a Sync."""
         return wire.parse(sql) + wire.bind() + wire.execute()
 
     starts = ["BEGIN", ("BEGIN",), "start transaction", ("START TRANSACTION READ ONLY",), ("BEGIN", "extra"),
@@ -84,7 +86,7 @@ def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
         choices = random.Random(32)
         seen = []
         for _ in range(150):
-            read_only(client, 2)
+            run_read_transactions(client, 2)
             for request in [choices.choice(starts), *choices.choices(steps, k=choices.randrange(5)),
                             choices.choice(ends), READ]:
                 answer = ask(client, request)
@@ -109,7 +111,7 @@ def test_a_deferred_transaction_sees_no_custom_setting_of_another_session(cluste
         stage.define(TABLE)
         client, other = stage.client(user="member"), stage.client(user="member")
         for _ in range(3):
-            read_only(client)
+            run_read_transactions(client)
             run(other, "BEGIN", "SET LOCAL app.other = 1", READ, "COMMIT")
             run(client, "BEGIN", (SET_TENANT, "seller", "1"))
             assert round_trip(client, request).rows == [(None, "0")]
@@ -126,8 +128,8 @@ def test_no_write_runs_without_its_role(cluster):
     with Stage(cluster, BALANCED | NO_TIMEOUTS) as stage:
         stage.define(TABLE + "CREATE ROLE former ROLE member")
         client = stage.client(user="member")
-        read_only(client, role="former")
-        open_deferred(client, "former")
+        run_read_transactions(client, role="former")
+        begin_deferred(client, "former")
         stage.define("REVOKE former FROM member")
         answer = ask(client, WRITE)
         assert (answer.error["C"], answer.status) == ("40001", "E")
@@ -140,20 +142,20 @@ def test_a_deferred_transaction_survives_lag_and_lost_connections_until_it_write
         cluster.run(TABLE + "GRANT ALL ON t TO PUBLIC; CREATE ROLE seller; CREATE ROLE member LOGIN IN ROLE seller")
         primary, standby = cluster.servers
         with Gate(cluster, **BALANCED) as gate, gate.wire(user="member") as client:
-            open_deferred(client)
+            begin_deferred(client)
             standby.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
             expect(client, WRITE, "seller7")
             run(client, "ROLLBACK")
             assert primary.one("SELECT count(*) FROM t") == 0
 
-            read_only(client)
+            run_read_transactions(client)
             standby.pause_replay()
             primary.run("CREATE ROLE recent ROLE member")
             run(client, "BEGIN", (SET_TENANT, "recent", "8"))
             expect(client, WRITE, "recent8")
             run(client, "COMMIT")
 
-            open_deferred(client)
+            begin_deferred(client)
             primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
             expect(client, WRITE, "seller7")  # the transaction had only read so far
             primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
@@ -162,7 +164,7 @@ def test_a_deferred_transaction_survives_lag_and_lost_connections_until_it_write
 
 
 def test_a_pause_starts_the_transaction_and_its_timeout(cluster):
-    def is_shown() -> bool:
+    def is_open_on_primary() -> bool:
         return cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'") > 0
 
     with Stage(cluster, BALANCED) as stage:
@@ -170,32 +172,32 @@ def test_a_pause_starts_the_transaction_and_its_timeout(cluster):
         writer, reader = stage.client(), stage.client(user="member")
         run(writer, *WARM_UP, "SET idle_in_transaction_session_timeout = 100", "BEGIN")
         assert writer.answer(until="E").error["C"] == "25P03"
-        open_deferred(reader)
-        harness.wait_until(is_shown, "the primary shows the transaction")
+        begin_deferred(reader)
+        harness.wait_until(is_open_on_primary, "the primary shows the transaction")
         expect(reader, WRITE, "seller7")
         run(reader, "ROLLBACK")
-        open_deferred(reader)
-        harness.wait_until(lambda: ask(reader, READ) and is_shown(), "the primary shows a busy transaction")
+        begin_deferred(reader)
+        harness.wait_until(lambda: ask(reader, READ) and is_open_on_primary(), "the primary shows a busy transaction")
 
 
 def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
     """idle_session_timeout would otherwise close the primary's connection."""
-    def count_open() -> int:
+    def count_open_transactions() -> int:
         return cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'")
 
     def run_case(stage: Stage, rest: tuple[str, ...], written: str) -> None:
         stage.define(TABLE)
         client = stage.client(user="member")
-        open_deferred(client)
+        begin_deferred(client)
         cluster.servers[1].freeze()
         try:
             client.send(*map(wire.query, (READ, *rest)))
-            harness.wait_until(count_open, "the primary shows the transaction", seconds=20)
+            harness.wait_until(count_open_transactions, "the primary shows the transaction", seconds=20)
         finally:
             cluster.servers[1].thaw()
         for request in (READ, *rest):
             assert bool(client.answer().error) == ("/ 0" in request), request
-        assert count_open() == 0
+        assert count_open_transactions() == 0
         assert stage.oracle("SELECT concat(max(v)) FROM t") == written
 
     play(cluster, run_case, UNCACHED, {"commit": (("COMMIT",), ""), "write": ((WRITE, "COMMIT"), "seller7"),
@@ -269,14 +271,14 @@ def test_transactions_survive_a_switchover_and_begin_on_the_next_primary_after_a
                 run(client, "BEGIN", "INSERT INTO t VALUES ('undone')", "ROLLBACK")
                 committed.append(client)
 
-        def switch() -> None:
+        def switch_over() -> None:
             try:
                 harness.wait_until(lambda: len(committed) > 30, "transactions are deferred")
                 assert gate.ask("J", 1) == PCP_DONE
             finally:
                 stop.set()
 
-        harness.run_in_parallel(switch, *(lambda client=client: write(client) for client in clients))
+        harness.run_in_parallel(switch_over, *(lambda client=client: write(client) for client in clients))
         assert servers[1].one("SELECT count(*) FROM t") == len(committed)
         harness.wait_until(lambda: servers[2].one("SELECT count(*) FROM t") == len(committed), "the standby follows")
 
@@ -312,8 +314,8 @@ def test_unknown_code_is_not_repeated_on_the_next_primary():
 def test_a_bind_reports_the_loss_of_its_transaction():
     with scenario(statement_level_load_balance="on") as (servers, gate), gate.wire() as client:
         bound = wire.bind(statement="s") + wire.execute() + wire.SYNC
-        run(client, wire.parse("SELECT 1", "s") + wire.SYNC, *[bound] * 40, "BEGIN")  # both standbys have it
-        run(client, "SET CONSTRAINTS ALL DEFERRED")  # so that the transaction cannot move
+        run(client, wire.parse("SELECT 1", "s") + wire.SYNC, *[bound] * 40, "BEGIN")  # prepares on both standbys
+        run(client, "SET CONSTRAINTS ALL DEFERRED")  # so that the transaction cannot restart on the next primary
         servers[0].stop(signal.SIGQUIT)
         harness.wait_until(lambda: gate.primary() in (1, 2), "a standby is promoted")
         assert client.ask(bound).error["C"] == "40001"

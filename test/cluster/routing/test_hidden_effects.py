@@ -24,10 +24,12 @@ SPELLINGS = {
 
 
 def function(head: str, body: str, clauses: str = "") -> str:
+    """Returns CREATE FUNCTION in PL/pgSQL. `head` is the name, the parameters and the RETURNS clause."""
     return f"CREATE FUNCTION {head} LANGUAGE plpgsql {clauses} AS $$ BEGIN {body}; END $$;"
 
 
 def trigger(event: str, body: str, clauses: str = "") -> str:
+    """Returns the SQL that creates a trigger for `event`, and its function."""
     return (function("fired() RETURNS trigger", f"{body}; RETURN NEW", clauses)
             + f"CREATE TRIGGER fired {event} EXECUTE FUNCTION fired();")
 

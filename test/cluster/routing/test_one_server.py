@@ -51,8 +51,8 @@ def prepare(cluster):
         server.set("max_standby_streaming_delay", "0")
 
 
-def clients(cluster, **settings):
-    """Yields a client in each pool mode. Refused statements are remembered per worker."""
+def client_per_pool_mode(cluster, **settings):
+    """Yields a client in each pool mode. Uses one worker thread, as each remembers what standbys have refused."""
     for mode in MODES:
         cluster.wait_for_replay()
         with Gate(cluster, pool_mode=mode, worker_threads=1, limits={"deferred_read": NEVER}, **settings) as gate, \
@@ -60,11 +60,11 @@ def clients(cluster, **settings):
             yield client
 
 
-def route(client, sql: str) -> str:
+def explain_route(client, sql: str) -> str:
     return client.query(f"EXPLAIN (ROUTE) {sql}").rows[0][0]
 
 
-def conflict(cluster) -> None:
+def cause_recovery_conflict(cluster) -> None:
     """Causes a recovery conflict for every session on the standby that holds a lock on t."""
     cluster.run("LOCK t; COMMENT ON TABLE t IS 'flushes the WAL'")
 
@@ -80,7 +80,7 @@ def paused_replay(cluster):
 
 
 def test_a_read_that_needs_a_primary_runs_there(cluster):
-    for client in clients(cluster, read_only_function_list="run,unlogged,guarded,current_schema"):
+    for client in client_per_pool_mode(cluster, read_only_function_list="run,unlogged,guarded,current_schema"):
         for call in ("unlogged()", "guarded()", *(f"run('{each}')" for each in REJECTED_ON_STANDBY)):
             for request in (wire.query, wire.ask):
                 assert client.ask(request(f"SELECT {call} AS n{next(_numbers)}")).rows == [("7",)], call
@@ -91,20 +91,20 @@ def test_a_function_that_would_catch_the_refusal_runs_on_the_primary(cluster):
                        ("reads", "random()")):
         cluster.run(f"CREATE FUNCTION {name}() RETURNS text STABLE LANGUAGE plpgsql AS $$ BEGIN PERFORM {call};"
                     f" RETURN ({SERVER_QUERY}); EXCEPTION WHEN OTHERS THEN RETURN SQLSTATE; END $$")
-    for client in clients(cluster):
+    for client in client_per_pool_mode(cluster):
         servers = [client.query(f"SELECT {name}()").one for name in ("reads", "inserts", "counts", "executes")]
         assert servers == ["standby", "primary", "primary", "primary"]
 
 
 def test_current_schema_may_create_the_temporary_schema(cluster):
-    for client in clients(cluster):
+    for client in client_per_pool_mode(cluster):
         stage.run(client, "SET search_path TO 'pg_temp'", "BEGIN")
         assert client.query("SELECT current_schema()").one.startswith("pg_temp")
 
 
 def test_a_refused_read_is_retried_on_the_primary_inside_a_transaction(cluster):
-    for client in clients(cluster):
-        # From the fourth transaction on, BEGIN is deferred.
+    for client in client_per_pool_mode(cluster):
+        # From the fourth transaction on, pgtorii delays sending BEGIN to the primary (defer_begin).
         for request in (wire.query, wire.ask) * 3:
             name = f"n{next(_numbers)}"
             for _ in ("refused", "remembered"):
@@ -125,7 +125,7 @@ def test_a_refusal_after_the_first_row_asks_for_a_retry_that_succeeds(cluster):
     late = "SELECT CASE WHEN i = 50 THEN hidden_job(0) END AS {} FROM t"
     pipeline = parse("SELECT 1") + bind() + execute() + wire.ask("SELECT hidden_job(0)")
     too_long = wire.query(f"SELECT hidden_job(0) AS long /* {'x' * 3000} */")
-    for client in clients(cluster, repair_bytes_max="2kB"):
+    for client in client_per_pool_mode(cluster, repair_bytes_max="2kB"):
         for request in (wire.query(late.format("a")), wire.ask(late.format("b")), pipeline, too_long):
             error = client.ask(request).error
             assert error["C"] == "40001" and "25006" in error["D"], error
@@ -134,11 +134,11 @@ def test_a_refusal_after_the_first_row_asks_for_a_retry_that_succeeds(cluster):
 
 def test_a_read_survives_a_conflict_that_ends_its_connection(cluster):
     """In a subtransaction, PostgreSQL can resolve a conflict only by a FATAL error."""
-    for client in clients(cluster):
+    for client in client_per_pool_mode(cluster):
         for status in "IT":
             client.send(wire.query("SELECT nap() FROM t LIMIT 1"))
             cluster.standbys[0].wait_for_backends("wait_event = 'PgSleep'")
-            conflict(cluster)
+            cause_recovery_conflict(cluster)
             answer = client.answer()
             assert (answer.rows, answer.status) == ([("primary",)], status), answer.error
             client.query("BEGIN")
@@ -159,10 +159,10 @@ def test_a_read_survives_the_replay_that_ends_the_sessions_of_its_database(clust
 
 
 def test_a_conflict_after_the_first_row_gives_its_reason(cluster):
-    for client in clients(cluster):
+    for client in client_per_pool_mode(cluster):
         client.send(wire.query("SELECT CASE WHEN i = 50 THEN nap() END FROM t"))
         cluster.standbys[0].wait_for_backends("wait_event = 'PgSleep'")
-        conflict(cluster)
+        cause_recovery_conflict(cluster)
         error = client.answer().error
         assert error["C"] == "40001" and "conflict with recovery" in error["D"], error
         assert client.query(SERVER_QUERY).one == "standby"
@@ -171,12 +171,12 @@ def test_a_conflict_after_the_first_row_gives_its_reason(cluster):
 def test_a_lost_portal_asks_for_a_retry_on_the_primary(cluster):
     uses = (("p", execute("p", 1) + SYNC), ("", execute("", 1) + SYNC), ("p", wire.query("FETCH p")),
             ("p", execute("p") + close_portal("p") + SYNC))
-    for client in clients(cluster):
+    for client in client_per_pool_mode(cluster):
         for name, use in uses:
             opening = parse(f"{SERVER_QUERY} AS n{next(_numbers)} FROM t") + bind(portal=name) + execute(name, 1) + SYNC
             stage.run(client, "BEGIN")
             assert client.ask(opening).one == "standby"
-            conflict(cluster)
+            cause_recovery_conflict(cluster)
             cluster.standbys[0].wait_for_backends("state = 'idle in transaction'", 0)
             answer = client.ask(use)
             assert (answer.error["C"], answer.status) == ("40001", "E"), answer.error
@@ -195,7 +195,7 @@ def test_now_is_the_same_throughout_a_transaction(cluster):
     reads.append(parse("SELECT $1::timestamptz") + bind("now") + execute())
     reads.append(parse("SELECT $1::timestamptz") + bind("now") + execute(rows=2))
     on_primary = wire.ask("SELECT now() FROM pg_class LIMIT 1")
-    for client in clients(cluster, statement_level_load_balance="on"):
+    for client in client_per_pool_mode(cluster, statement_level_load_balance="on"):
         stage.run(client, "PREPARE prepared AS SELECT now()")
         for read in reads:
             for begin in ("BEGIN", "BEGIN READ ONLY"):
@@ -210,17 +210,17 @@ def test_now_is_the_same_throughout_a_transaction(cluster):
         assert client.ask(bind(), execute(), SYNC).one == "standby"
         stage.run(client, "BEGIN")
         assert client.query(f"{SERVER_QUERY} FROM secured").one == "primary"
-        assert "start time of its transaction" in route(client, "SELECT CURRENT_DATE")
+        assert "start time of its transaction" in explain_route(client, "SELECT CURRENT_DATE")
         assert client.query(f"{SERVER_QUERY} FROM who WHERE statement_timestamp()::text <> 'unknown'").one == "standby"
 
 
 def test_a_transaction_that_may_write_can_hold_its_locks_on_the_primary(cluster):
-    for client in clients(cluster, load_balance_read_write_transactions="off", memory_cache_enabled="on"):
+    for client in client_per_pool_mode(cluster, load_balance_read_write_transactions="off", memory_cache_enabled="on"):
         for _ in range(5):
             stage.run(client, "TABLE t", "BEGIN", "TABLE t")
             with cluster.primary.session() as migration:
                 migration.fails("55P03", "LOCK t NOWAIT; SELECT")
-            assert "not READ ONLY" in route(client, "TABLE t")
+            assert "not READ ONLY" in explain_route(client, "TABLE t")
             stage.run(client, "COMMIT")
         for start in ((), ("BEGIN READ ONLY",), ("BEGIN", "SET TRANSACTION READ ONLY")):
             stage.run(client, *start)
@@ -235,18 +235,18 @@ def test_reads_after_a_local_setting_are_balanced_on_request(cluster):
                 "SET LOCAL work_mem = '7MB'": ("work_mem", "7MB"),
                 "SET TRANSACTION ISOLATION LEVEL READ COMMITTED": ("work_mem", "4MB")}
     for choice, server in ((None, "primary"), ("on", "standby")):
-        for client in clients(cluster, load_balance_after_set_config=choice):
+        for client in client_per_pool_mode(cluster, load_balance_after_set_config=choice):
             for sql, (name, value) in [*settings.items()] * 2:
                 stage.run(client, "BEGIN", sql)
                 assert client.query(f"{SERVER_QUERY}, current_setting('{name}')").rows == [(server, value)], sql
-                assert choice or "has changed a setting" in route(client, "TABLE t")
+                assert choice or "has changed a setting" in explain_route(client, "TABLE t")
                 stage.run(client, "DELETE FROM t WHERE false", "SET LOCAL work_mem = '8MB'")
-                assert "has written" in route(client, "TABLE t")
+                assert "has written" in explain_route(client, "TABLE t")
                 stage.run(client, "COMMIT")
 
 
 @contextlib.contextmanager
-def listening(cluster, **settings):
+def listener_and_clients(cluster, **settings):
     """Yields a listener, a reader, and two writers, of which the second bypasses pgtorii."""
     with Gate(cluster, causal_reads_timeout=10, **settings) as gate, gate.wire() as listener, gate.wire() as reader, \
             gate.wire() as writer, wire.Wire(cluster.primary.port) as direct:
@@ -254,14 +254,14 @@ def listening(cluster, **settings):
         yield listener, reader, (writer, direct.log_in(user="postgres", database="postgres"))
 
 
-def is_hit(client, sql: str) -> bool:
+def is_cache_hit(client, sql: str) -> bool:
     before = client.query("SHOW POOL_CACHE").rows[0][0]
     stage.run(client, sql)
     return client.query("SHOW POOL_CACHE").rows[0][0] != before
 
 
 def cache_result(client, sql: str) -> None:
-    harness.wait_until(lambda: is_hit(client, sql), "the result is cached")
+    harness.wait_until(lambda: is_cache_hit(client, sql), "the result is cached")
 
 
 def wait_for_standby(client) -> None:
@@ -270,7 +270,7 @@ def wait_for_standby(client) -> None:
 
 def test_a_notified_row_is_readable(cluster):
     for mode, level, cache in itertools.product(MODES, ("session", "global"), ("off", "on")):
-        with listening(cluster, pool_mode=mode, causal_reads=level, memory_cache_enabled=cache) as sessions:
+        with listener_and_clients(cluster, pool_mode=mode, causal_reads=level, memory_cache_enabled=cache) as sessions:
             listener, reader, writers = sessions
             for writer in writers:
                 job = next(_numbers)
@@ -280,7 +280,7 @@ def test_a_notified_row_is_readable(cluster):
                 if cache == "on":
                     cache_result(reader, read)
                 with paused_replay(cluster), cluster.primary.session() as holder:
-                    holder.run("SELECT pg_advisory_lock(1)")  # the procedure does not end
+                    holder.run("SELECT pg_advisory_lock(1)")  # blocks feed() after its COMMIT
                     writer.send(wire.query(f"CALL feed({job})"))
                     listener.answer(until="A")
                     assert (reader.query(read).one, listener.query(read).one) == ("1", "1"), (mode, level, cache)
@@ -290,17 +290,18 @@ def test_a_notified_row_is_readable(cluster):
 def test_only_a_notification_from_elsewhere_invalidates_other_results(cluster):
     with stage.Memcached() as memcached:
         for store in ({}, memcached.settings):
-            with listening(cluster, **{"causal_reads": "global", "memory_cache_enabled": "on", **store}) as sessions:
+            with listener_and_clients(cluster,
+                                      **{"causal_reads": "global", "memory_cache_enabled": "on", **store}) as sessions:
                 listener, reader, writers = sessions
                 for writer, stays in zip(writers, (True, False), strict=True):
                     cache_result(reader, "TABLE t")
                     stage.run(writer, "NOTIFY jobs")
                     listener.answer(until="A")
-                    assert is_hit(reader, "TABLE t") == stays
+                    assert is_cache_hit(reader, "TABLE t") == stays
 
 
 def test_init_and_check_warn_without_hot_standby_feedback(cluster):
-    def output(*arguments) -> str:
+    def pgtorii_output(*arguments) -> str:
         done = subprocess.run([Gate.program, *arguments], capture_output=True, text=True, check=False)
         return done.stdout + done.stderr
 
@@ -309,9 +310,9 @@ def test_init_and_check_warn_without_hot_standby_feedback(cluster):
         for value in ("off", "on"):
             standby.set("hot_standby_feedback", value)
             directory = harness.make_directory() / "new"
-            for report in (output("check", "-f", gate.conf, *gate.arguments),
-                           output("init", "--directory", directory, "--standby", f"127.0.0.1:{standby.port}",
-                                  f"host=127.0.0.1 port={cluster.primary.port} user=postgres")):
+            for report in (pgtorii_output("check", "-f", gate.conf, *gate.arguments),
+                           pgtorii_output("init", "--directory", directory, "--standby", f"127.0.0.1:{standby.port}",
+                                          f"host=127.0.0.1 port={cluster.primary.port} user=postgres")):
                 assert report.count("hot_standby_feedback is off") == (value == "off"), report
             assert "\nload_balance_read_write_transactions = off" in (directory / "pgpool.conf").read_text()
 

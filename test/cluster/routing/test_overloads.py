@@ -12,16 +12,17 @@ TABLES = """CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE moods AS SELECT mood '
     CREATE TABLE one AS SELECT 1 AS n; CREATE TABLE other AS SELECT 1 AS counted;"""
 
 
-def writer(signature: str) -> str:
+def writing_function(signature: str) -> str:
     return TABLES + f"CREATE FUNCTION {signature} RETURNS bool LANGUAGE sql AS 'UPDATE t SET v = v + 1 RETURNING true';"
 
 
-def operator(symbol: str, right: str) -> str:
-    return writer(f"f(mood, {right})") + f"CREATE OPERATOR {symbol} (LEFTARG = mood, RIGHTARG = {right}, FUNCTION = f);"
+def writing_operator(symbol: str, right: str) -> str:
+    return (writing_function(f"f(mood, {right})")
+            + f"CREATE OPERATOR {symbol} (LEFTARG = mood, RIGHTARG = {right}, FUNCTION = f);")
 
 
-def domain(base: str) -> str:
-    return writer("f()") + f"CREATE DOMAIN counted {base} CHECK (f());"
+def writing_domain(base: str) -> str:
+    return writing_function("f()") + f"CREATE DOMAIN counted {base} CHECK (f());"
 
 
 def test_an_overload_for_other_types_leaves_reads_cached(cluster):
@@ -30,39 +31,41 @@ def test_an_overload_for_other_types_leaves_reads_cached(cluster):
         stage.warm_up(stage.client(), "SELECT other.counted FROM other WHERE other.counted = 1")
 
     play(cluster, run_case, CACHED, variants={
-        "a domain": (domain("text"),),
-        "a domain over the type of an extension": ("CREATE EXTENSION citext;" + domain("citext"),),
-        "a function": (writer("counted(text)"),),
-        "a comparison of an enum": (operator("=", "text"),)})
+        "a domain": (writing_domain("text"),),
+        "a domain over the type of an extension": ("CREATE EXTENSION citext;" + writing_domain("citext"),),
+        "a function": (writing_function("counted(text)"),),
+        "a comparison of an enum": (writing_operator("=", "text"),)})
 
 
 def test_a_function_or_domain_called_by_field_notation_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, variants={
-        "of a value": (writer("counted(int)"), "SELECT (n).counted FROM one"),
-        "of a function in FROM": (writer("counted(int)"), "SELECT g.counted FROM generate_series(1, 1) AS g"),
-        "of an argument": (writer("counted(int)") + "CREATE FUNCTION g(p int) RETURNS bool STABLE LANGUAGE sql"
+        "of a value": (writing_function("counted(int)"), "SELECT (n).counted FROM one"),
+        "of a function in FROM": (writing_function("counted(int)"), "SELECT g.counted FROM generate_series(1, 1) AS g"),
+        "of an argument": (writing_function("counted(int)")
+                           + "CREATE FUNCTION g(p int) RETURNS bool STABLE LANGUAGE sql"
                            " AS 'SELECT p.counted'", "SELECT g(1)"),
-        "of a subquery": (writer("counted(one)"), "SELECT s.counted FROM (SELECT 1) AS s"),
-        "of any type": (writer("counted(anyelement)"), "SELECT one.counted FROM one"),
-        "by a cast": (writer("counted(text)") + "CREATE CAST (one AS text) WITH INOUT AS IMPLICIT",
+        "of a subquery": (writing_function("counted(one)"), "SELECT s.counted FROM (SELECT 1) AS s"),
+        "of any type": (writing_function("counted(anyelement)"), "SELECT one.counted FROM one"),
+        "by a cast": (writing_function("counted(text)") + "CREATE CAST (one AS text) WITH INOUT AS IMPLICIT",
                       "SELECT one.counted FROM one"),
-        "a domain of a value": (domain("int"), "SELECT (n).counted FROM one"),
-        "a domain of a row": (domain("one"), "SELECT one.counted FROM one")})
+        "a domain of a value": (writing_domain("int"), "SELECT (n).counted FROM one"),
+        "a domain of a row": (writing_domain("one"), "SELECT one.counted FROM one")})
 
 
 def test_a_writing_operator_of_an_enum_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, variants={
-        "for a column": (operator("=", "int"), "SELECT m = 1 FROM moods"),
-        "for a result": (operator("=", "int") + "CREATE FUNCTION g() RETURNS mood[] IMMUTABLE LANGUAGE plpgsql"
+        "for a column": (writing_operator("=", "int"), "SELECT m = 1 FROM moods"),
+        "for a result": (writing_operator("=", "int") + "CREATE FUNCTION g() RETURNS mood[] IMMUTABLE LANGUAGE plpgsql"
                          " AS $$BEGIN RETURN '{ok}'; END$$", "SELECT (g())[1] = 1"),
-        "by its schema": (operator("=", "int"), "SELECT 'ok' OPERATOR(public.=) 1"),
-        "by a cast": (operator("=", "int") + "CREATE CAST (text AS mood) WITH INOUT AS IMPLICIT",
+        "by its schema": (writing_operator("=", "int"), "SELECT 'ok' OPERATOR(public.=) 1"),
+        "by a cast": (writing_operator("=", "int") + "CREATE CAST (text AS mood) WITH INOUT AS IMPLICIT",
                       "SELECT text 'ok' = 1"),
-        "beside a type without that operator": (operator("=", "varchar"), "SELECT 'ok' = varchar 'a'"),
+        "beside a type without that operator": (writing_operator("=", "varchar"), "SELECT 'ok' = varchar 'a'"),
         "after a cast that looks like a call": (
-            operator("=", "int") + "CREATE FUNCTION mood(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'",
+            writing_operator("=", "int")
+            + "CREATE FUNCTION mood(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'",
             "SELECT mood('ok') = 1"),
-        "that is no comparison": (operator("~~", "int"), "SELECT 'ok' LIKE 1")})
+        "that is no comparison": (writing_operator("~~", "int"), "SELECT 'ok' LIKE 1")})
 
 
 def test_a_type_that_only_a_parse_message_declares_runs_its_code(cluster):
@@ -73,12 +76,12 @@ def test_a_type_that_only_a_parse_message_declares_runs_its_code(cluster):
         check_freshness(stage, stage.client(), stage.client(user="app"), READ, [request])
 
     play(cluster, run_case, CACHED, variants={
-        "a domain": (domain("text"), "counted", "SELECT $1"),
-        "an operator": (operator("=", "int"), "mood", "SELECT $1 = 1")})
+        "a domain": (writing_domain("text"), "counted", "SELECT $1"),
+        "an operator": (writing_operator("=", "int"), "mood", "SELECT $1 = 1")})
 
 
 def test_a_writing_cast_from_an_inferred_type_invalidates_results(cluster):
-    def cast(source: str, target: str, definitions: str = "") -> str:
+    def writing_cast(source: str, target: str, definitions: str = "") -> str:
         return TABLES + f"""CREATE TYPE grade AS ENUM (); {definitions};
             CREATE FUNCTION f({source}) RETURNS {target} LANGUAGE plpgsql
                 AS $$BEGIN EXECUTE 'UPDATE t SET v = v + ' || 1; RETURN NULL; END$$;
@@ -90,16 +93,18 @@ def test_a_writing_cast_from_an_inferred_type_invalidates_results(cluster):
     reference = ("ALTER TABLE one ADD UNIQUE (n); CREATE TABLE child (n int REFERENCES one (n) ON UPDATE CASCADE);"
                  "INSERT INTO child VALUES (1)")
     play(cluster, write_is_seen, CACHED, variants={
-        "an array": (cast("mood[]", "grade"), "SELECT array_agg(m)::grade FROM moods"),
-        "an operand": (cast("int", "hstore", "CREATE EXTENSION hstore"), ON_PRIMARY + "SELECT n -> text 'a' FROM one"),
-        "an operand of a comparison": (cast("json", "hstore", "CREATE EXTENSION hstore"), "SELECT json '1' = json '1'"),
-        "a partition": (cast("child", "grade", partition) + trigger, "INSERT INTO parent VALUES (1)"),
-        "a referencing table": (cast("child", "grade", reference) + trigger, "UPDATE one SET n = n + 1")})
+        "an array": (writing_cast("mood[]", "grade"), "SELECT array_agg(m)::grade FROM moods"),
+        "an operand": (writing_cast("int", "hstore", "CREATE EXTENSION hstore"),
+                       ON_PRIMARY + "SELECT n -> text 'a' FROM one"),
+        "an operand of a comparison": (writing_cast("json", "hstore", "CREATE EXTENSION hstore"),
+                                       "SELECT json '1' = json '1'"),
+        "a partition": (writing_cast("child", "grade", partition) + trigger, "INSERT INTO parent VALUES (1)"),
+        "a referencing table": (writing_cast("child", "grade", reference) + trigger, "UPDATE one SET n = n + 1")})
 
 
 def test_an_operator_writes_for_a_type_that_an_earlier_statement_named(cluster):
     def run_case(stage, *requests):
-        stage.define(COUNTER_TABLE + operator("=", "int"))
+        stage.define(COUNTER_TABLE + writing_operator("=", "int"))
         client = stage.client()
         run(client, *requests[:-1])
         check_freshness(stage, stage.client(), client, READ, [requests[-1]])

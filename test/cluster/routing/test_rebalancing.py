@@ -21,7 +21,7 @@ def prepare(cluster):
 
 
 class Readers(contextlib.ExitStack):
-    """Sessions in both pool modes and protocols, each of which must never see the clock go back."""
+    """Sessions in both pool modes and protocols, none of which may see the counter in table `clock` decrease."""
 
     def __init__(self, cluster, count, **settings):
         super().__init__()
@@ -34,6 +34,7 @@ class Readers(contextlib.ExitStack):
         self.seen = [0] * count
 
     def read(self, i: int) -> int:
+        """Reads in session `i`, and returns the ID of the node that has answered."""
         client = self.clients[i]
         if i % 3 == 0:
             _, answer, _ = (client.query(sql) for sql in ("BEGIN", READ, "COMMIT"))
@@ -86,7 +87,7 @@ def test_sessions_stay_until_the_new_standby_has_what_they_have_read(cluster):
             cluster.primary.run(TICK)
             harness.wait_until(lambda: readers.nodes() and len(set(readers.seen)) == 1, "all have seen the write")
             readers.gate.reload(user_redirect_preference_list=None, backend_weight1=0)
-            until = time.monotonic() + 4  # the moves are spread over three seconds
+            until = time.monotonic() + 4  # pgtorii moves sessions to another server within three seconds
             while time.monotonic() < until:
                 assert readers.nodes() == [0, 1] * 3
         readers.wait_for([2] * 6)
@@ -114,7 +115,7 @@ def test_a_move_covers_what_the_primary_has_served_for_a_lagging_standby(cluster
             cluster.primary.run(TICK)
             assert readers.nodes() == [0, 0]
             readers.gate.reload(backend_weight1=0, backend_weight2=1)
-            until = time.monotonic() + 5  # the moves are spread over three seconds
+            until = time.monotonic() + 5  # pgtorii moves sessions to another server within three seconds
             while time.monotonic() < until:
                 assert readers.nodes() == [0, 0]
         readers.wait_for([2, 2])

@@ -43,7 +43,7 @@ def prepare(cluster):
     cluster.wait_for_replay()
 
 
-def each_client(cluster, **settings):
+def client_per_pool_mode(cluster, **settings):
     """Yields a client in each pool mode, whose reads go to a standby."""
     for mode in ("session", "transaction"):
         with Gate(cluster, pool_mode=mode, **settings) as gate, gate.wire() as client:
@@ -52,8 +52,9 @@ def each_client(cluster, **settings):
 
 
 def primary_checks(setting: str) -> dict[str, str]:
+    """Returns the queries by which clients recognize a primary, each with a primary's answer."""
     return {
-        # pgjdbc and pgx; libpq before PostgreSQL 14; Npgsql.
+        # The first five are sent by pgjdbc, pgx, libpq before PostgreSQL 14, and Npgsql.
         "show transaction_read_only": "off", "SHOW transaction_read_only": "off",
         "SELECT pg_catalog.pg_is_in_recovery()": "f", "select pg_is_in_recovery()": "f",
         "SHOW default_transaction_read_only": "off",
@@ -68,7 +69,7 @@ def primary_checks(setting: str) -> dict[str, str]:
 
 def test_clients_that_look_for_the_primary_find_it(cluster):
     setting = standby_setting(cluster)
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         for sql, wanted in primary_checks(setting).items():
             assert client.query(sql).one == wanted, sql
             assert client.ask(wire.ask(sql)).one == wanted, sql
@@ -98,12 +99,12 @@ def test_libpq_finds_a_primary(cluster):
 
 
 def test_function_lists_do_not_hide_the_primary(cluster):
-    for client in each_client(cluster, write_function_list="f_writes"):
+    for client in client_per_pool_mode(cluster, write_function_list="f_writes"):
         assert client.query("SELECT pg_is_in_recovery()").one == "f"
 
 
 def test_a_sequence_is_read_on_the_primary(cluster):
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         client.query("SELECT setval('s', 1, false)")
         client.query("SELECT nextval('s')")
         assert client.query("SELECT nextval('s')").one == "2"
@@ -121,7 +122,7 @@ def test_a_sequence_is_read_on_the_primary(cluster):
 
 def test_a_sequence_is_read_on_the_primary_although_table_checks_are_off(cluster):
     checks = {"check_temp_table": "none", "check_unlogged_table": "off", "write_function_list": "f_writes"}
-    for client in each_client(cluster, **checks):
+    for client in client_per_pool_mode(cluster, **checks):
         client.query("SELECT setval('s', 1, false)")
         client.query("SELECT nextval('s')")
         client.query("SELECT nextval('s')")
@@ -133,7 +134,7 @@ def test_a_sequence_is_read_on_the_primary_although_table_checks_are_off(cluster
 
 
 def test_views_and_functions_that_read_server_state_run_on_the_primary(cluster):
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         for sql, wanted in (("SELECT is_primary()", "t"), ("SELECT is_standby()", "f"),
                             ("SELECT * FROM is_standby_view", "f"), ("SELECT setting FROM role_view", "off")):
             assert client.query(sql).one == wanted, sql
@@ -148,7 +149,7 @@ def test_views_and_functions_that_read_server_state_run_on_the_primary(cluster):
 
 
 def test_statistics_functions_run_on_the_primary(cluster):
-    """The statistics views that call them run there too."""
+    """The pg_stat_get_*() functions must agree with the statistics views, which are read on the primary."""
     with Gate(cluster) as gate, gate.wire() as client:
         for sql in ("SELECT pg_stat_get_db_numbackends(1) /* mark */",
                     "SELECT * FROM pg_stat_get_activity(1) /* mark */",
@@ -164,7 +165,7 @@ ALL_ROWS = [(str(i),) for i in range(1, 10)]
 
 
 def test_a_cursor_of_a_function_is_found(cluster):
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         for call in ("SELECT opens()", "SELECT opens_as('c')", "SELECT * FROM opens_two()", "SELECT opens_quietly()"):
             client.query("BEGIN")
             assert client.query(call).error is None, call
@@ -181,7 +182,7 @@ def test_a_cursor_of_a_function_is_found(cluster):
 
 def test_function_lists_do_not_hide_a_cursor(cluster):
     for lists in ({"write_function_list": "f_writes"}, {"read_only_function_list": "opens,inet_server_port"}):
-        for client in each_client(cluster, **lists):
+        for client in client_per_pool_mode(cluster, **lists):
             for run in (client.query, lambda sql, session=client: session.ask(wire.ask(sql))):
                 run("BEGIN")
                 assert run("SELECT opens()").one == "c"
@@ -191,7 +192,7 @@ def test_function_lists_do_not_hide_a_cursor(cluster):
 
 def test_where_current_of_a_standby_portal_succeeds_on_retry(cluster):
     """The first attempt fails with SQLSTATE 40001, which frameworks retry."""
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         for wanted in ("40001", ""):
             client.query("BEGIN")
             answer = client.ask(parse("SELECT i FROM t /* updated */"), bind(portal="p"), execute("p", 3), SYNC)
@@ -206,7 +207,7 @@ def test_where_current_of_a_standby_portal_succeeds_on_retry(cluster):
 
 
 def test_an_unknown_portal_is_no_reason_to_retry(cluster):
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         for request in (wire.query("FETCH nowhere"), execute("nowhere") + SYNC):
             client.query("BEGIN")
             assert client.ask(parse(PORT_QUERY), bind(portal="p"), execute("p", 1),
@@ -216,7 +217,7 @@ def test_an_unknown_portal_is_no_reason_to_retry(cluster):
 
 
 def test_fetch_move_and_close_find_a_protocol_level_portal(cluster):
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         client.ask(wire.ask("BEGIN"))
         answer = client.ask(parse(f"SELECT i, ({PORT_QUERY}) FROM t ORDER BY i"), bind(portal="P 1"), execute("P 1", 2),
                             SYNC)
@@ -239,7 +240,7 @@ def test_fetch_move_and_close_find_a_protocol_level_portal(cluster):
 
 
 def test_the_name_of_a_closed_portal_can_be_reused(cluster):
-    for client in each_client(cluster):
+    for client in client_per_pool_mode(cluster):
         for close in ("CLOSE p", "CLOSE ALL"):
             client.query("BEGIN")
             for sql in ("SELECT i FROM t ORDER BY i", "SELECT i + 100 FROM t ORDER BY i"):
@@ -254,17 +255,17 @@ def test_the_name_of_a_closed_portal_can_be_reused(cluster):
 
 def test_dml_adaptive_uses_the_tables_listed_for_a_function(cluster):
     for lists in ({"write_function_list": "f_writes,f_unknown"}, {}):
-        for client in each_client(cluster, disable_load_balance_on_write="dml_adaptive",
-                                  dml_adaptive_object_relationship_list="f_writes():written", **lists):
-            def port(table: str, session=client) -> int:
+        for client in client_per_pool_mode(cluster, disable_load_balance_on_write="dml_adaptive",
+                                           dml_adaptive_object_relationship_list="f_writes():written", **lists):
+            def port_serving(table: str, session=client) -> int:
                 return int(session.query(f"SELECT inet_server_port(), count(*) FROM {table}").rows[0][0])
 
             for run in (client.query, lambda sql, session=client: session.ask(wire.ask(sql))):
                 run("BEGIN")
                 assert run("SELECT f_writes()").error is None
-                assert port("written") == cluster.primary.port
-                assert port("t") != cluster.primary.port
+                assert port_serving("written") == cluster.primary.port
+                assert port_serving("t") != cluster.primary.port
                 # This function is not in dml_adaptive_object_relationship_list.
                 run("SELECT f_unknown()")
-                assert port("t") == cluster.primary.port
+                assert port_serving("t") == cluster.primary.port
                 run("ROLLBACK")

@@ -20,7 +20,7 @@ STANDBYS = 0
 SCHEMA_COUNT = int(os.environ.get("PGTORII_SCHEMAS", 300))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 TEST_LIMIT = 180 + SCHEMA_COUNT // 4
-BATCH = 50  # schemas; after each batch, VACUUM runs and new backends replace those with plans of dropped functions
+SCHEMAS_PER_BATCH = 50  # then VACUUM runs, and new backends replace those with plans of dropped functions
 USER = "app"  # no superuser, so that policies apply
 
 
@@ -41,7 +41,7 @@ def print_finding(seed: int, chain: Chain, verdict: Verdict, seen: Observation) 
 
 
 def check_variety(observations: list[Observation]) -> None:
-    """Statements that fail or do nothing would agree with any verdict."""
+    """Checks that all kinds of effects occurred: statements that fail or do nothing agree with any prediction."""
     counts = collections.Counter()
     for seen in observations:
         counts.update(seen.state, writes=int(bool(seen.writes)), catalog=int(seen.changes_catalog),
@@ -61,7 +61,7 @@ def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
             chains = Generator(seed).chains()
             try:
                 author.run(script_of(chains))
-                # All verdicts first: pgtorii does not know at once what the direct statements change.
+                # Get all predictions first: pgtorii does not notice at once what the direct statements change.
                 verdicts = [verdict_of(client, chain.use) for chain in chains]
             except psycopg2.Error:
                 print(f"seed {seed}:", script_of(chains), *(chain.use for chain in chains), sep="\n")
@@ -78,7 +78,8 @@ def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
 def test_verdicts_cover_observed_effects(cluster):
     seeds = range(FIRST_SEED, FIRST_SEED + SCHEMA_COUNT)
     with effects_gate(cluster) as gate:
-        results = [each for i in range(0, SCHEMA_COUNT, BATCH) for each in run_batch(cluster, gate, seeds[i:i + BATCH])]
+        results = [each for i in range(0, SCHEMA_COUNT, SCHEMAS_PER_BATCH)
+                   for each in run_batch(cluster, gate, seeds[i:i + SCHEMAS_PER_BATCH])]
     print("all statements:", unknown_shares([verdict for verdict, _ in results]))
     print("those that left no session state:",
           unknown_shares([verdict for verdict, seen in results if not seen.state and not seen.error]))

@@ -61,12 +61,12 @@ def small_data_disk():
         yield cluster, disk / "ballast"
 
 
-def fill(ballast) -> None:
+def fill_disk(ballast) -> None:
     with contextlib.suppress(OSError):
         ballast.write_bytes(bytes(40 << 20))
 
 
-def write_failure(gate: AdminGate) -> str:
+def write_failure_events(gate: AdminGate) -> str:
     return "".join(str(each) for each in gate.events() if (each["kind"], each["outcome"]) == ("writes fail", "blocked"))
 
 
@@ -129,7 +129,7 @@ def test_a_full_disk_fails_the_test_write_but_a_missing_standby_does_not():
         cluster.primary.set("synchronous_standby_names", "absent")
         cluster.primary.set("default_transaction_read_only", "on")
         with AdminGate(cluster, auto_promote="off", health_check_write="on", health_check_user="plain") as gate:
-            fill(ballast)
+            fill_disk(ballast)
             gate.until_down(0)
             assert "No space left on device" in gate.log.since()
             ballast.unlink()
@@ -141,9 +141,9 @@ def test_a_full_disk_fails_the_test_write_but_a_missing_standby_does_not():
 def test_hanging_wal_writes_raise_an_event_by_default():
     with scenario(1) as (servers, gate):
         with hanging_wal(servers[0]):
-            assert "WAL writes hang" in gate.until(lambda: write_failure(gate), "the event is open")
+            assert "WAL writes hang" in gate.until(lambda: write_failure_events(gate), "the event is open")
             assert "pcp_detach_node" in gate.refusal("J", 1)
-        gate.until(lambda: not write_failure(gate), "the event is closed")
+        gate.until(lambda: not write_failure_events(gate), "the event is closed")
         assert gate.write() == servers[0].port
 
 
@@ -152,9 +152,9 @@ def test_a_full_disk_raises_an_event_by_default():
         conn.fails("53100", "DO $$ BEGIN RAISE disk_full; END $$")
         gate.until_probed(cluster.primary, 2)
         assert not gate.events()
-        fill(ballast)
+        fill_disk(ballast)
         conn.fails("53100", "INSERT INTO t SELECT generate_series(1, 100000)")
-        assert "No space left on device" in gate.until(lambda: write_failure(gate), "the event is open")
+        assert "No space left on device" in gate.until(lambda: write_failure_events(gate), "the event is open")
         ballast.unlink()
-        gate.until(lambda: not write_failure(gate), "the event is closed")
+        gate.until(lambda: not write_failure_events(gate), "the event is closed")
         assert gate.write() == cluster.primary.port

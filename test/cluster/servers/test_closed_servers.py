@@ -17,18 +17,18 @@ MODES = ("session", "transaction")
 
 
 @contextlib.contextmanager
-def shutting_down(server: harness.Server):
+def held_in_shutdown(server: harness.Server):
     """Keeps the server in a smart shutdown during the `with` block, and lets it stop afterwards."""
     with server.session() as last:
         server.process.send_signal(signal.SIGTERM)
-        harness.wait_until(lambda: refusal_of(server) == "57P03", f"{server.name} rejects connections")
+        harness.wait_until(lambda: login_sqlstate(server) == "57P03", f"{server.name} rejects connections")
         yield
         assert last.one("SELECT 1") == 1
     server.stop()
 
 
 @contextlib.contextmanager
-def recovering(server: harness.Server):
+def held_in_recovery(server: harness.Server):
     """Crashes the server. Its recovery waits for an archived file until the `with` block ends."""
     (server.directory / "held").touch()
     (server.directory / "recovery.signal").touch()
@@ -38,13 +38,13 @@ def recovering(server: harness.Server):
         shutil.chown(server.directory / "recovery.signal", harness.OWNER, harness.OWNER)
     server.stop(signal.SIGQUIT)
     server.launch()
-    harness.wait_until(lambda: refusal_of(server) == "57P03", f"{server.name} recovers")
+    harness.wait_until(lambda: login_sqlstate(server) == "57P03", f"{server.name} recovers")
     yield
     (server.directory / "held").unlink()
     server.wait_until_accepting()
 
 
-def refusal_of(server: harness.Server, **parameters) -> str:
+def login_sqlstate(server: harness.Server, **parameters) -> str:
     """Returns the SQLSTATE of a refused login, or "" if the server accepts the login or is not running."""
     with contextlib.suppress(ConnectionRefusedError), wire.Wire(server.port) as client:
         answer = client.send(wire.start_up(**{"user": "postgres", "database": "postgres", **parameters})).answer()
@@ -75,7 +75,7 @@ def test_readers_log_in_while_the_primary_shuts_down_and_writers_wait_for_its_re
         with new_cluster() as cluster, \
                 Gate(cluster, weights=(1, 1, 1), pool_mode=mode) as gate, gate.wire() as connected:
             assert connected.query("SELECT 1").one == "1"
-            with shutting_down(cluster.primary):
+            with held_in_shutdown(cluster.primary):
                 check_reader(gate)
                 check_reader(gate, application_name="another")
                 check_reader(gate, work_mem="5MB")
@@ -94,7 +94,7 @@ def test_a_recovery_of_the_primary_stops_only_writers():
                 Gate(cluster, weights=(1, 1, 1), pool_mode=mode, pin_unknown_functions="trust") as gate, \
                 gate.wire() as connected:
             assert connected.query("INSERT INTO t VALUES (1)").tags == ["INSERT 0 1"]
-            with recovering(cluster.primary):
+            with held_in_recovery(cluster.primary):
                 check_reader(gate)
                 assert connected.query("SELECT count(*) FROM t").rows
                 connected.send(wire.query("INSERT INTO t VALUES (2)"))
@@ -109,12 +109,12 @@ def test_a_login_on_a_standby_reports_the_read_only_setting_of_the_primary():
         if cluster.major < 14:
             raise harness.NotApplicable("servers report default_transaction_read_only since PostgreSQL 14")
         cluster.run("ALTER ROLE writer SET default_transaction_read_only = on")
-        with Gate(cluster) as gate, shutting_down(cluster.primary), gate.wire(user="writer") as client:
+        with Gate(cluster) as gate, held_in_shutdown(cluster.primary), gate.wire(user="writer") as client:
             assert client.parameters["default_transaction_read_only"] == "on", "a role's setting applies on any server"
         cluster.primary.start()
         for server in cluster.standbys:
             server.set("default_transaction_read_only", "on")
-        with Gate(cluster) as gate, shutting_down(cluster.primary):
+        with Gate(cluster) as gate, held_in_shutdown(cluster.primary):
             check_reader(gate)
 
 
@@ -153,7 +153,7 @@ def test_a_starting_standby_disturbs_no_client():
             with (closed.directory / "postgresql.auto.conf").open("a") as file:
                 file.write("hot_standby = off\n")
             closed.launch()
-            harness.wait_until(lambda: refusal_of(closed) == "57P03", "the standby is starting")
+            harness.wait_until(lambda: login_sqlstate(closed) == "57P03", "the standby is starting")
             with Gate(cluster, waits=False, weights=(0, 1, 1), pool_mode=mode) as gate:
                 gate.wait_for_primary(0)
                 for number in range(10):
@@ -170,7 +170,7 @@ def test_a_primary_that_is_full_keeps_no_reader_out():
             with contextlib.ExitStack() as held:
                 for role in limit * ("reader", "writer"):
                     held.enter_context(cluster.primary.session(user=role))
-                assert refusal_of(cluster.primary, user="reader") == "53300"
+                assert login_sqlstate(cluster.primary, user="reader") == "53300"
                 for number in range(5):
                     with gate.wire(user="reader", application_name=f"{number}") as client:
                         assert client.query(PORT_QUERY).one in [str(server.port) for server in cluster.standbys]
@@ -187,7 +187,7 @@ def test_pass_through_authentication_uses_the_primary():
             for server in cluster.servers:
                 server.write_hba("host all salted 127.0.0.1/32 scram-sha-256", "host all reader 127.0.0.1/32 trust")
             with Gate(cluster, pool_mode=mode) as gate:
-                with shutting_down(cluster.primary):
+                with held_in_shutdown(cluster.primary):
                     check_reader(gate)
                     client = wire.Wire(gate.port)
                     client.send(wire.start_up(user="salted", database="postgres"))
@@ -206,7 +206,7 @@ def test_auth_query_runs_on_a_standby_while_the_primary_rejects_connections():
             for server in cluster.servers:
                 server.write_hba("host all salted 127.0.0.1/32 scram-sha-256")
             with Gate(cluster, files={"pool_hba.conf": hba}, enable_pool_hba="on", auth_query=query, auth_delay=0,
-                      pool_mode=mode) as gate, shutting_down(cluster.primary):
+                      pool_mode=mode) as gate, held_in_shutdown(cluster.primary):
                 with gate.session(user="salted", password="right") as conn:
                     assert conn.one(PORT_QUERY) != cluster.primary.port
                 with wire.Wire(gate.port) as client:

@@ -8,7 +8,7 @@ from gate import Gate
 PORT_QUERY = "SELECT inet_server_port()"
 PRIMARY_PORT_QUERY = "SELECT inet_server_port() FROM t WHERE i = 1 FOR UPDATE"
 FILES = {"pcp.conf": pcp.CONF}
-DONE = ["CommandComplete"]
+PCP_DONE = ["CommandComplete"]
 
 
 def new_cluster(standbys: int = 1) -> harness.Cluster:
@@ -18,7 +18,7 @@ def new_cluster(standbys: int = 1) -> harness.Cluster:
     return cluster
 
 
-class Managed(Gate):
+class ProxyWithPcp(Gate):
     """A pgtorii with methods that detach and attach nodes through PCP."""
 
     def __init__(self, cluster: harness.Cluster, **settings):
@@ -29,14 +29,14 @@ class Managed(Gate):
             return administrator.ask(letter, str(node))[1]
 
     def detach(self, node: int) -> None:
-        assert self.ask("D", node) == DONE
+        assert self.ask("D", node) == PCP_DONE
 
     def attach(self, node: int) -> None:
-        assert self.ask("C", node) == DONE
+        assert self.ask("C", node) == PCP_DONE
 
 
 def test_idle_sessions_lose_nothing():
-    with new_cluster() as cluster, Managed(cluster, weights=(0, 1)) as gate, gate.session() as conn:
+    with new_cluster() as cluster, ProxyWithPcp(cluster, weights=(0, 1)) as gate, gate.session() as conn:
         conn.run("SET work_mem TO '7MB'")
         conn.run("PREPARE port AS SELECT inet_server_port(), current_setting('work_mem')")
         assert conn.rows("EXECUTE port") == [(cluster.standbys[0].port, "7MB")]
@@ -50,7 +50,7 @@ def test_idle_sessions_lose_nothing():
 
 
 def test_nothing_is_written_while_the_primary_is_detached():
-    with new_cluster() as cluster, Managed(cluster) as gate, gate.wire() as client, gate.session() as reader:
+    with new_cluster() as cluster, ProxyWithPcp(cluster) as gate, gate.wire() as client, gate.session() as reader:
         gate.detach(0)
         shown = gate.nodes(reader)[0]
         assert (shown["status"], shown["pg_status"], shown["role"], shown["pg_role"]) == \
@@ -67,7 +67,7 @@ def test_nothing_is_written_while_the_primary_is_detached():
 
 
 def test_a_standby_that_is_promoted_takes_the_place_of_a_detached_primary():
-    with new_cluster() as cluster, Managed(cluster) as gate, gate.session() as conn:
+    with new_cluster() as cluster, ProxyWithPcp(cluster) as gate, gate.session() as conn:
         gate.detach(0)
         cluster.standbys[0].promote()
         gate.wait_for_primary(1, conn)
@@ -77,7 +77,7 @@ def test_a_standby_that_is_promoted_takes_the_place_of_a_detached_primary():
 
 
 def test_a_node_stays_detached_across_a_restart():
-    with new_cluster() as cluster, Managed(cluster) as gate:
+    with new_cluster() as cluster, ProxyWithPcp(cluster) as gate:
         gate.detach(1)
         file = gate.directory / "pgpool_status"
         harness.wait_until(lambda: file.exists() and file.read_text() == "up\ndown a\n", "the status is saved")

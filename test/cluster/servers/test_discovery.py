@@ -20,7 +20,7 @@ from web import Web
 from wire import SYNC, bind, execute, parse
 
 TEST_LIMIT = 180  # seconds
-AURORA = Path(__file__).resolve().parents[3] / "packaging/aurora/pgpool.conf"
+AURORA_CONF = Path(__file__).resolve().parents[3] / "packaging/aurora/pgpool.conf"
 DNS_NAME = "pods.test"
 PODS = [f"127.0.1.{number}" for number in range(1, 5)]
 FIXED_PRIMARY = {"cluster_manager": "none", "backend_hostname0": "127.0.0.1", "backend_weight0": 0,
@@ -29,7 +29,7 @@ BY_DNS = {**FIXED_PRIMARY, "backend_discovery": "dns", "backend_discovery_hostna
 READ = "SELECT count(*), inet_server_port() FROM t"
 
 
-class Discovering(AdminGate):
+class DiscoveryProxy(AdminGate):
     """A pgtorii that has only the backends which the test names."""
 
     def __init__(self, cluster, **settings):
@@ -47,6 +47,7 @@ class Discovering(AdminGate):
                    f"the nodes are {names}")
 
     def until_reason(self, host: str, reason: str | None) -> None:
+        """Waits until /api/servers gives `reason` for the node at `host` being down."""
         self.until(lambda: [each["reason"] for each in self.servers().values() if each["host"] == host] == [reason],
                    f"{host} is {reason}")
 
@@ -55,6 +56,7 @@ class Discovering(AdminGate):
                                for each in Web(self).get("/api/problems").json["problems"]), f"{code}: {words}")
 
     def until_reads(self, *servers) -> None:
+        """Waits until reads go to exactly these servers."""
         self.until(lambda: self.read_ports() == {each.port for each in servers}, "the reads go to these servers")
 
     def command(self, name: str) -> subprocess.CompletedProcess:
@@ -64,7 +66,7 @@ class Discovering(AdminGate):
 
 
 @contextlib.contextmanager
-def pods(cluster: harness.Cluster, port: int = 5432):
+def pod_relays(cluster: harness.Cluster, port: int = 5432):
     """Gives each server an address of PODS, and yields the relays."""
     with contextlib.ExitStack() as stack:
         yield [stack.enter_context(Relay(address, port, server.port))
@@ -72,7 +74,7 @@ def pods(cluster: harness.Cluster, port: int = 5432):
 
 
 @contextlib.contextmanager
-def causal_load(gate: Discovering):
+def causal_load(gate: DiscoveryProxy):
     """Open sessions write rows and read them. Yields the ports that have served the reads."""
     ports, stop = set(), threading.Event()
 
@@ -112,14 +114,14 @@ def foreign_standby(cluster: harness.Cluster, sql: str = "") -> harness.Server:
     return foreign
 
 
-def by_query(primary: harness.Server, port: int) -> dict:
+def query_discovery(primary: harness.Server, port: int) -> dict:
     """Returns settings whose discovery query lists one server, at `port`."""
     return {**FIXED_PRIMARY, "backend_port0": primary.port, "backend_discovery": "query",
             "backend_discovery_query": f"SELECT '127.0.0.1' AS host, {port} AS port"}
 
 
 @contextlib.contextmanager
-def patroni_report(leader: harness.Server, timeline: int, *replicas: harness.Server):
+def mock_patroni_api(leader: harness.Server, timeline: int, *replicas: harness.Server):
     """Yields the URL of a REST API whose answer never changes, like that of an isolated member."""
     body = json.dumps({
         "database_system_identifier": leader.one("SELECT system_identifier::text FROM pg_control_system()"),
@@ -139,7 +141,7 @@ def patroni_report(leader: harness.Server, timeline: int, *replicas: harness.Ser
 
 
 def test_standbys_come_and_go_under_load():
-    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster):
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pod_relays(cluster):
         primary, first, second = cluster.servers
         authority = Authority()
         issued = authority.issue("pods", f"DNS:{DNS_NAME}", "DNS:rw.test", "IP:127.0.0.1")
@@ -147,8 +149,8 @@ def test_standbys_come_and_go_under_load():
             for name, value in (("ssl_cert_file", issued.certificate), ("ssl_key_file", issued.key), ("ssl", "on")):
                 server.set(name, value)
         names.publish(DNS_NAME, *PODS[:2])
-        with Discovering(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="session", num_init_children=30,
-                         backend_ssl_mode="verify-full", backend_ssl_ca_cert=authority.root) as gate:
+        with DiscoveryProxy(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="session", num_init_children=30,
+                            backend_ssl_mode="verify-full", backend_ssl_ca_cert=authority.root) as gate:
             gate.until_serving("127.0.0.1", "standby1")
             with causal_load(gate) as ports, gate.session() as conn:
                 conn.run("PGPOOL SET log_statement = on")
@@ -185,8 +187,8 @@ def test_standbys_come_and_go_under_load():
 
 
 def test_failures_of_the_name_server_and_reloads_remove_nothing():
-    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster), \
-            Discovering(cluster, **BY_DNS, backend_port0=cluster.primary.port) as gate:
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pod_relays(cluster), \
+            DiscoveryProxy(cluster, **BY_DNS, backend_port0=cluster.primary.port) as gate:
         primary, first, second = cluster.servers
         names.publish(DNS_NAME, PODS[1])
         gate.until_reads(first)
@@ -197,7 +199,7 @@ def test_failures_of_the_name_server_and_reloads_remove_nothing():
             gate.until_problem("discovery_failed", words)
             names.wait_for_queries(name, 5)
             assert gate.read_ports() == {first.port} and words in gate.command("check").stdout
-        # A long answer comes by TCP, where the resolver has no timeout.
+        # Empty the long DNS answer before stalling the server: it comes by TCP, where the resolver has no timeout.
         names.publish(DNS_NAME)
         gate.until_problem("discovery_failed", "not known")
         with harness.stalled(names.process.pid):
@@ -205,7 +207,7 @@ def test_failures_of_the_name_server_and_reloads_remove_nothing():
             assert gate.read_ports() == {first.port}
         assert "was removed" not in gate.log.since()
 
-        # A backend takes the ID, without the counts and the detached state of the discovered node.
+        # A configured backend takes over the discovered node's ID, but not its statistics or its detached state.
         names.publish(DNS_NAME, PODS[1])
         assert gate.ask("D", 1) == PCP_DONE
         gate.reload(backend_hostname1="127.0.0.1", backend_port1=second.port, backend_weight1=1,
@@ -222,9 +224,9 @@ def test_failures_of_the_name_server_and_reloads_remove_nothing():
 
 
 def test_another_cluster_at_a_reused_address_gets_no_client():
-    with name_server() as names, prepared(harness.Cluster(1)) as cluster, pods(cluster) as relays, \
-            Discovering(cluster, **BY_DNS, backend_port0=cluster.primary.port, health_check_max_retries=100,
-                        failover_on_backend_error="off") as gate:
+    with name_server() as names, prepared(harness.Cluster(1)) as cluster, pod_relays(cluster) as relays, \
+            DiscoveryProxy(cluster, **BY_DNS, backend_port0=cluster.primary.port, health_check_max_retries=100,
+                           failover_on_backend_error="off") as gate:
         primary, standby = cluster.servers
         foreign = foreign_standby(cluster)
         names.publish(DNS_NAME, PODS[1])
@@ -252,12 +254,12 @@ def test_new_connections_to_a_silently_replaced_server_are_not_used():
         primary, standby = cluster.servers
         cluster.run(roles)
         foreign = foreign_standby(cluster, roles)
-        settings = {**by_query(primary, address.port), "backend_discovery_period": "1h", "sr_check_period": 0,
+        settings = {**query_discovery(primary, address.port), "backend_discovery_period": "1h", "sr_check_period": 0,
                     "health_check_period": 0}
         for user, target, serving in (("monitor", foreign, primary), ("limited", foreign, primary),
                                       ("limited", standby, standby), ("denied", standby, primary)):
             address.target = standby.port
-            with Discovering(cluster, **settings) as gate:
+            with DiscoveryProxy(cluster, **settings) as gate:
                 gate.until_reads(standby)
                 address.target = target.port
                 with gate.session(user=user) as conn:
@@ -272,8 +274,8 @@ def test_users_are_not_looked_up_on_a_silently_replaced_server():
         primary, standby, other = cluster.servers
         primary.write_hba("host all finder 127.0.0.0/8 reject", "host all all 127.0.0.0/8 trust")
         cluster.run("CREATE ROLE finder LOGIN SUPERUSER")
-        with Discovering(cluster, **by_query(primary, address.port), backend_discovery_period="1h", sr_check_period=0,
-                         health_check_period=0, auth_delay=0) as gate:
+        with DiscoveryProxy(cluster, **query_discovery(primary, address.port), backend_discovery_period="1h",
+                            sr_check_period=0, health_check_period=0, auth_delay=0) as gate:
             gate.until_reads(standby)
             gate.reload(auth_user="finder", auth_query="SELECT usename, passwd FROM pg_shadow WHERE usename = $1")
             address.target = other.port
@@ -290,8 +292,8 @@ def test_the_cache_discards_the_replay_position_when_a_node_id_is_reused():
         primary, first, second = cluster.servers
         cluster.run("CREATE ROLE readers; CREATE ROLE ann LOGIN IN ROLE readers; GRANT SELECT ON t TO readers")
         second.pause_replay()
-        with Discovering(cluster, **by_query(primary, first.port), memory_cache_enabled="on", worker_threads=1,
-                         catalog_check_interval="60s", causal_reads_timeout="500ms") as gate:
+        with DiscoveryProxy(cluster, **query_discovery(primary, first.port), memory_cache_enabled="on",
+                            worker_threads=1, catalog_check_interval="60s", causal_reads_timeout="500ms") as gate:
             gate.until_reads(first)
             with gate.session() as owner:
                 owner.run("REVOKE readers FROM ann")
@@ -299,7 +301,7 @@ def test_the_cache_discards_the_replay_position_when_a_node_id_is_reused():
                 for sql in ("SELECT now() FROM t", "BEGIN", PORT_QUERY, "COMMIT") * 2:
                     ann.query(sql)
             gate.reload(backend_discovery="off")
-            gate.reload(**by_query(primary, second.port))
+            gate.reload(**query_discovery(primary, second.port))
             gate.until_reads(second)
             with gate.wire(user="ann") as ann:
                 ann.query("SELECT now() FROM t")
@@ -317,7 +319,7 @@ def test_the_query_needs_no_system_identifier():
     with prepared(harness.Cluster(1)) as cluster:
         primary, standby = cluster.servers
         cluster.run("REVOKE EXECUTE ON FUNCTION pg_control_system FROM PUBLIC")
-        with Discovering(cluster, **by_query(primary, standby.port)) as gate:
+        with DiscoveryProxy(cluster, **query_discovery(primary, standby.port)) as gate:
             gate.until_reads(standby)
             assert "gets no sessions" not in gate.command("check").stdout
             standby.promote()
@@ -329,20 +331,21 @@ def test_an_outdated_report_of_patroni_does_not_choose_the_first_primary():
         old, new = cluster.servers
         new.promote()
         settings = {"cluster_manager": "patroni", "backend_discovery": "patroni"}
-        with patroni_report(old, 1) as outdated, patroni_report(new, 2) as current:
+        with mock_patroni_api(old, 1) as outdated, mock_patroni_api(new, 2) as current:
             for urls in (f"{outdated},{outdated},{current}", f"{current},{outdated},{outdated}"):
-                with Discovering(cluster, **settings, patroni_urls=urls) as gate:
+                with DiscoveryProxy(cluster, **settings, patroni_urls=urls) as gate:
                     assert gate.write() == new.port
-        with patroni_report(old, 1, new) as outdated, Discovering(cluster, **settings, patroni_urls=outdated) as gate:
+        with mock_patroni_api(old, 1, new) as outdated, \
+                DiscoveryProxy(cluster, **settings, patroni_urls=outdated) as gate:
             gate.log.wait_for("is a primary on a newer timeline", alive=gate.process)
             assert gate.primary() is None
 
 
 def test_discovery_follows_a_failover_behind_the_service_of_the_primary():
-    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster), \
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pod_relays(cluster), \
             Relay(target=cluster.primary.port) as service, \
-            Discovering(cluster, **BY_DNS, backend_port0=service.port, causal_reads="session",
-                        memory_cache_enabled="on", causal_reads_timeout="10s") as gate, gate.session() as conn:
+            DiscoveryProxy(cluster, **BY_DNS, backend_port0=service.port, causal_reads="session",
+                           memory_cache_enabled="on", causal_reads_timeout="10s") as gate, gate.session() as conn:
         old, new, other = cluster.servers
         names.publish(DNS_NAME, *PODS[:3])
         gate.until_serving("127.0.0.1", "standby1", "standby2")
@@ -367,11 +370,11 @@ def test_discovery_follows_a_failover_behind_the_service_of_the_primary():
 
 def test_the_shipped_aurora_query_discovers_readers_and_their_lag():
     shipped = dict(re.findall(r"^(backend_discovery\w*|\w*delay_\w+|sr_check_period) = '?(.*?)'?(?: +#.*)?$",
-                              AURORA.read_text(), re.MULTILINE))
+                              AURORA_CONF.read_text(), re.MULTILINE))
     query = re.sub(r"\.\w+\.[\w-]+\.rds\.amazonaws\.com", "", shipped["backend_discovery_query"]).replace("''", "'")
     port = harness.hold_port()
     shipped |= {"backend_discovery_query": query, "backend_discovery_period": "200ms", "backend_discovery_port": port}
-    with prepared(harness.Cluster(2)) as cluster, pods(cluster, port):
+    with prepared(harness.Cluster(2)) as cluster, pod_relays(cluster, port):
         writer, first, second = cluster.servers
         for name in ("current_wal_lsn", "current_wal_insert_lsn", "last_wal_replay_lsn", "last_wal_receive_lsn",
                      "stat_get_wal_receiver"):
@@ -382,8 +385,8 @@ def test_the_shipped_aurora_query_discovers_readers_and_their_lag():
             INSERT INTO status VALUES ('{PODS[0]}', 'MASTER_SESSION_ID', NULL, NULL);
             CREATE FUNCTION aurora_replica_status() RETURNS SETOF status SECURITY DEFINER LANGUAGE sql
                 AS 'TABLE status'""")
-        with Discovering(cluster, **FIXED_PRIMARY, **shipped, backend_port0=writer.port,
-                         causal_reads="session") as gate, \
+        with DiscoveryProxy(cluster, **FIXED_PRIMARY, **shipped, backend_port0=writer.port,
+                            causal_reads="session") as gate, \
                 gate.session() as conn:
             assert conn.one(PORT_QUERY) == writer.port
             writer.run(f"INSERT INTO status VALUES ('{PODS[1]}', 'a', 12.5), ('{PODS[2]}', 'b', 20)")
@@ -412,7 +415,7 @@ def test_the_shipped_aurora_query_discovers_readers_and_their_lag():
                                  ("SELECT '' AS host FROM generate_series(1, 9999)", "more than 128")):
                 gate.reload(backend_discovery_query=wrong)
                 gate.until_problem("discovery_failed", words)
-            gate.until_reads(writer)  # the last lag has become too old
+            gate.until_reads(writer)  # the standbys' last reported lag is too old to trust
             gate.until_serving("127.0.0.1", *PODS[1:3])
             gate.reload(backend_discovery_query=query)
             gate.until_reads(first, second)
@@ -431,7 +434,7 @@ def test_the_shipped_aurora_query_discovers_readers_and_their_lag():
 
 
 def test_patroni_discovery_needs_no_configured_backend():
-    with PatroniCluster() as team, Discovering(
+    with PatroniCluster() as team, DiscoveryProxy(
             team, cluster_manager="patroni", backend_discovery="patroni", patroni_user="admin",
             patroni_password="secret", patroni_urls=",".join(f"127.0.0.1:{each.api_port}" for each in team.servers)
     ) as gate:
@@ -487,8 +490,8 @@ def test_a_url_that_leads_to_the_patroni_of_another_cluster_is_reported():
         replica = team.servers[1 - team.leader()]
         own_url, other_url = (f"127.0.0.1:{each.api_port}" for each in (replica, theirs))
         on_primary = f"/*NO LOAD BALANCE*/ {PORT_QUERY}"
-        with Discovering(team, cluster_manager="patroni", backend_discovery="patroni",
-                         patroni_urls=f"{own_url},{other_url}") as gate:
+        with DiscoveryProxy(team, cluster_manager="patroni", backend_discovery="patroni",
+                            patroni_urls=f"{own_url},{other_url}") as gate:
             gate.until_problem("discovery_failed", "different clusters")
             checked = gate.command("check")
             assert checked.returncode == 1 and "different clusters" in checked.stdout, checked
@@ -501,7 +504,7 @@ def test_a_url_that_leads_to_the_patroni_of_another_cluster_is_reported():
                 assert gate.one(on_primary) == ours.port
             assert f":{theirs.port})" not in gate.log.since()
 
-            # As after a major upgrade.
+            # Once the old cluster is gone, one with another system identifier is accepted, as after a major upgrade.
             gate.reload(patroni_urls=other_url)
             for each in (replica, ours):
                 team.remove(each)

@@ -18,8 +18,8 @@ AURORA, KUBERNETES = "aurora/reader-endpoint.conf", "kubernetes/pgtorii.yaml"
 WRITE = "INSERT INTO t VALUES (1) RETURNING inet_server_port()"
 
 
-def shipped(file: str) -> dict:
-    """The file's settings that concern failover. The health check runs every second."""
+def settings_from(file: str) -> dict:
+    """Returns the failover settings of an example file in packaging/. The health check runs every second."""
     names = r"cluster_manager|sr_check_period|backend_(?:flag|weight)\d|failover\w+"
     found = dict(re.findall(rf"^\s*({names}) = '?([\w|]+)", (PACKAGING / file).read_text(), re.MULTILINE))
     assert "ALWAYS_PRIMARY" in found["backend_flag0"]
@@ -28,7 +28,7 @@ def shipped(file: str) -> dict:
 
 
 @contextlib.contextmanager
-def named(cluster: harness.Cluster, **settings):
+def proxy_with_movable_hostnames(cluster: harness.Cluster, **settings):
     """Yields pgtorii, whose backends are the names rw and ro, and a function that points those at two servers."""
     def move(*nodes: int) -> None:
         for name, node in zip(("rw", "ro"), nodes, strict=True):
@@ -46,7 +46,7 @@ def named(cluster: harness.Cluster, **settings):
             **settings)), move
 
 
-class Service(Relay):
+class RoundRobinRelay(Relay):
     """One address that distributes its connections over several ports, round-robin."""
 
     @property
@@ -60,7 +60,8 @@ class Service(Relay):
 
 def test_the_old_writer_comes_back_as_a_reader_before_the_name_moves():
     for mode in ("session", "transaction"):
-        with prepared(harness.Cluster(1)) as cluster, named(cluster, pool_mode=mode, **shipped(AURORA)) as (gate, move):
+        with prepared(harness.Cluster(1)) as cluster, \
+                proxy_with_movable_hostnames(cluster, pool_mode=mode, **settings_from(AURORA)) as (gate, move):
             old, new = cluster.servers
             client = gate.wire()
             assert client.query(WRITE).one == str(old.port)
@@ -77,8 +78,9 @@ def test_the_old_writer_comes_back_as_a_reader_before_the_name_moves():
 
 
 def test_writes_follow_a_name_while_the_old_primary_runs_on():
-    for settings in ({"cluster_manager": "none"}, shipped(AURORA)):
-        with prepared(harness.Cluster(1)) as cluster, named(cluster, **settings) as (gate, move), \
+    for settings in ({"cluster_manager": "none"}, settings_from(AURORA)):
+        with prepared(harness.Cluster(1)) as cluster, \
+                proxy_with_movable_hostnames(cluster, **settings) as (gate, move), \
                 gate.session() as idle, gate.session() as inside:
             old, new = cluster.servers
             assert idle.one(WRITE) == gate.write() == old.port
@@ -98,13 +100,14 @@ def test_nothing_commits_at_the_old_address_if_a_probe_cannot_tell_the_servers_a
         with prepared(harness.Cluster(1)) as cluster:
             old, new = cluster.servers
             cluster.servers[unknown].write_hba("host all monitor 127.0.0.0/8 reject")
-            with named(cluster, sr_check_user="monitor", **shipped(AURORA)) as (gate, move), gate.session() as inside:
+            with proxy_with_movable_hostnames(cluster, sr_check_user="monitor",
+                                              **settings_from(AURORA)) as (gate, move), gate.session() as inside:
                 inside.run("BEGIN")
                 inside.run("INSERT INTO t VALUES (2)")
                 new.promote()
                 move(1, 1)
                 gate.log.wait_for("addresses of .* have changed", alive=gate.process)
-                gate.primary()  # a round trip, after which the workers have the new view
+                gate.primary()  # a round trip, after which the worker threads know the new addresses
                 assert gate.one(WRITE) == new.port
                 inside.fails("40001", "COMMIT")
                 assert old.one("SELECT count(*) FROM t WHERE i = 2") == 0
@@ -112,7 +115,8 @@ def test_nothing_commits_at_the_old_address_if_a_probe_cannot_tell_the_servers_a
 
 def test_a_session_that_is_busy_when_the_name_of_its_standby_moves_follows_afterwards():
     port = "SELECT current_setting('port')::int"
-    with prepared(harness.Cluster(2)) as cluster, named(cluster, **shipped(AURORA)) as (gate, move):
+    with prepared(harness.Cluster(2)) as cluster, \
+            proxy_with_movable_hostnames(cluster, **settings_from(AURORA)) as (gate, move):
         with gate.session() as conn:
             gate.until(lambda: conn.one(port) == cluster.servers[1].port, "the standby serves")
             conn.run("BEGIN")
@@ -127,7 +131,7 @@ def test_a_session_that_is_busy_when_the_name_of_its_standby_moves_follows_after
 def test_a_service_moves_while_the_old_primary_shuts_down_slowly():
     """As CloudNativePG does it: the address stays, and connections to the old pod stay open."""
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
-            AdminGate(cluster, backend_port0=service.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
+            AdminGate(cluster, backend_port0=service.port, **settings_from(KUBERNETES)) as gate, gate.session() as conn:
         old, new = cluster.servers
         conn.run("INSERT INTO t VALUES (1)")
         old.process.terminate()
@@ -140,7 +144,7 @@ def test_a_service_moves_while_the_old_primary_shuts_down_slowly():
 def test_a_transaction_that_reaches_the_new_primary_before_a_probe_goes_on():
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
             AdminGate(cluster, backend_port0=service.port, health_check_max_retries=100, health_check_retry_delay=1,
-                      sr_check_user="monitor", **shipped(KUBERNETES)) as gate, gate.session() as conn:
+                      sr_check_user="monitor", **settings_from(KUBERNETES)) as gate, gate.session() as conn:
         old, new = cluster.servers
         new.write_hba("host all monitor 127.0.0.0/8 reject")
         kill(old)
@@ -160,9 +164,9 @@ def test_a_reader_endpoint_serves_neither_causal_reads_nor_the_cache():
         late = cluster.servers[2]
         late.run("SELECT pg_wal_replay_pause()")
         for order in itertools.permutations(server.port for server in cluster.standbys):
-            with Service(target=order) as readers, \
+            with RoundRobinRelay(target=order) as readers, \
                     AdminGate(cluster, backend_port1=readers.port, causal_reads="session", connection_cache="off",
-                              memory_cache_enabled="on", **shipped(KUBERNETES)) as gate:
+                              memory_cache_enabled="on", **settings_from(KUBERNETES)) as gate:
                 for _ in range(8):
                     with gate.session() as conn:
                         conn.run("INSERT INTO t VALUES (1)")
@@ -179,7 +183,7 @@ def test_servers_without_wal_functions_are_rarely_queried_for_an_lsn():
                      "stat_get_wal_receiver"):
             cluster.run(f"REVOKE EXECUTE ON FUNCTION pg_{name} FROM PUBLIC")
         with AdminGate(cluster, sr_check_user="monitor", causal_reads="session", memory_cache_enabled="on",
-                       **shipped(AURORA)) as gate, gate.session() as conn:
+                       **settings_from(AURORA)) as gate, gate.session() as conn:
             while len(cluster.primary.statements(0, "pg_stat_replication")) < 5 and row_count(cluster.primary) < 3000:
                 conn.run("INSERT INTO t VALUES (1)")
                 assert conn.one("SELECT count(*) FROM t") == row_count(cluster.primary)
@@ -191,7 +195,7 @@ def test_servers_without_wal_functions_are_rarely_queried_for_an_lsn():
 
 def test_an_endpoint_that_fails_its_checks_is_not_used():
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.servers[1].port) as readers, \
-            AdminGate(cluster, backend_port1=readers.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
+            AdminGate(cluster, backend_port1=readers.port, **settings_from(KUBERNETES)) as gate, gate.session() as conn:
         gate.until(lambda: conn.one(PORT_QUERY) == cluster.servers[1].port, "the reader serves")
         readers.cut()
         gate.until(lambda: 'pgtorii_server_up{server="1"} 0' in Web(gate).get("/metrics").text, "it counts as down")
@@ -206,7 +210,8 @@ def test_an_endpoint_that_fails_its_checks_is_not_used():
 def test_reads_leave_a_server_that_the_reader_service_no_longer_leads_to():
     with prepared(harness.Cluster(2)) as cluster, Relay(target=cluster.primary.port) as writer, \
             Relay(target=cluster.servers[1].port) as reader, \
-            AdminGate(cluster, backend_port0=writer.port, backend_port1=reader.port, **shipped(KUBERNETES)) as gate, \
+            AdminGate(cluster, backend_port0=writer.port, backend_port1=reader.port,
+                      **settings_from(KUBERNETES)) as gate, \
             gate.session() as conn:
         old, new, other = cluster.servers
         gate.until(lambda: conn.one(PORT_QUERY) == new.port, "the reader serves")
