@@ -8,9 +8,9 @@ import harness
 import targets
 import workloads
 
-# With one server, sessions do catalog work at intervals of time, which makes the counts vary by several percent.
-ON_STANDBY = "backend_weight0 = 0\n"
-TRANSACTIONS = (8000, 16000)  # of all clients; the first ones cause catalog lookups
+# Reads go to a standby. With one server, periodic catalog work makes the instruction counts vary by several percent.
+READS_ON_STANDBY_CONF = "backend_weight0 = 0\n"
+TRANSACTIONS_PER_RUN = (8000, 16000)  # of all clients; the first ones cause catalog lookups
 
 
 def stripped(program: Path) -> Path:
@@ -22,10 +22,11 @@ def stripped(program: Path) -> Path:
 
 
 def instructions(cluster: harness.Cluster, program: Path, workload: workloads.Pgbench, mode: str, more: str) -> float:
-    """Returns the count per transaction, from two runs of different length. `more` is appended to pgpool.conf."""
-    kind = targets.Kind("pgtorii", "pgtorii", lambda site: targets._pgtorii(site, 1, mode, ON_STANDBY + more))
+    """Returns the instructions per transaction, from two runs of different length. `more` is added to pgpool.conf."""
+    kind = targets.Kind("pgtorii", "pgtorii",
+                        lambda site: targets._pgtorii(site, 1, mode, READS_ON_STANDBY_CONF + more))
     totals = []
-    for count in TRANSACTIONS:
+    for count in TRANSACTIONS_PER_RUN:
         out = harness.make_directory() / "callgrind"
         wrapper = ["valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={out}"]
         proxy = targets.Proxy(kind, cluster, workload.size, program, wrapper)
@@ -34,4 +35,4 @@ def instructions(cluster: harness.Cluster, program: Path, workload: workloads.Pg
         finally:
             proxy.stop()
         totals.append(int(re.findall(r"^totals: (\d+)", out.read_text(errors="replace"), re.MULTILINE)[0]))
-    return (totals[1] - totals[0]) / (TRANSACTIONS[1] - TRANSACTIONS[0])
+    return (totals[1] - totals[0]) / (TRANSACTIONS_PER_RUN[1] - TRANSACTIONS_PER_RUN[0])

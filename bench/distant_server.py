@@ -23,7 +23,7 @@ class DistantServer:
         threading.Thread(target=self._loop.run_forever, daemon=True).start()
 
     def close(self) -> None:
-        """Stops listening. The connections end with the proxy."""
+        """Stops listening. Open connections end when the proxy under test closes them."""
         self._loop.call_soon_threadsafe(self._listener.close)
 
     async def _serve(self, from_proxy: asyncio.StreamReader, to_proxy: asyncio.StreamWriter) -> None:

@@ -16,6 +16,8 @@ BULK_MEGABYTES = 12
 
 @dataclass
 class Faults:
+    """Injects failures into the running servers, or into the network between them and the proxy."""
+
     cluster: Cluster
     target: Running
     cleanup: contextlib.ExitStack  # is closed after the measurement
@@ -71,15 +73,17 @@ class Faults:
 
 @dataclass(frozen=True)
 class Case:
+    """One row of the report: a failure, and the cluster in which it happens."""
+
     title: str
     fail: Callable[[Faults], None]
     layout: Layout = Layout()
-    prepare: Callable[[Faults], None] | None = None  # a few probes before the failure
-    is_silent: bool = False  # A target may notice it only after its timeout.
+    prepare: Callable[[Faults], None] | None = None  # runs a few health checks before the failure
+    is_silent: bool = False  # The failure closes no connection, so a proxy may notice it only by a timeout.
     has_direct_writer: bool = False
 
 
-_TWO = Layout(standbys=1, synchronous_standby_names="*")
+_TWO_SERVERS = Layout(standbys=1, synchronous_standby_names="*")
 CASES = {
     "switchover": Case("switchover", Faults.switch_over),
     "asynchronous": Case("primary killed, asynchronous", Faults.kill_primary, Layout(synchronous_standby_names="")),
@@ -88,8 +92,8 @@ CASES = {
     "cut": Case("proxy cut from the primary", Faults.cut_proxy_from_primary, is_silent=True, has_direct_writer=True),
     "sigstop": Case("postmaster stopped", Faults.stop_postmaster, is_silent=True, has_direct_writer=True),
     "disk": Case("data disk dead", Faults.fail_data_disk, Layout(has_data_disk=True), is_silent=True),
-    "two-standby": Case("two servers, standby's host lost", Faults.lose_standby, _TWO, is_silent=True),
-    "two-primary": Case("two servers, primary's host lost", Faults.lose_primary, _TWO, is_silent=True),
+    "two-standby": Case("two servers, standby's host lost", Faults.lose_standby, _TWO_SERVERS, is_silent=True),
+    "two-primary": Case("two servers, primary's host lost", Faults.lose_primary, _TWO_SERVERS, is_silent=True),
     "report": Case("primary killed, a query blocks replay", Faults.kill_primary, prepare=Faults.block_replay),
     "cascade": Case("middle of a cascade killed", Faults.kill_standby,
                     Layout(synchronous_standby_names="*", cascade=True)),

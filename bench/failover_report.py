@@ -12,6 +12,7 @@ Results = dict[str, dict[str, list[Outcome]]]  # by case and target
 
 
 def recovery(outcomes: list[Outcome]) -> str:
+    """Returns a table cell: the median seconds without a write, and the number of lost commits."""
     if outages := [each for each in outcomes if each.lost_commits is None]:
         text = "old sessions only" if all(each.old_sessions_write for each in outages) else "outage"
         return text if len(outages) == len(outcomes) else f"{text} in {len(outages)} of {len(outcomes)}"
@@ -20,7 +21,7 @@ def recovery(outcomes: list[Outcome]) -> str:
     return f"{statistics.median(gaps):.1f}{spread} / {sum(each.lost_commits or 0 for each in outcomes)}"
 
 
-def _effects(outcomes: list[Outcome]) -> str:
+def _client_errors_cell(outcomes: list[Outcome]) -> str:
     if any(each.lost_commits is None for each in outcomes):
         return ""
     errors: Counter[str] = sum((each.errors for each in outcomes), Counter())
@@ -38,12 +39,12 @@ def _print_table(results: Results, caption: str, cell: Callable[[list[Outcome]],
 
 
 def report(results: Results) -> bool:
-    """Returns whether pgtorii recovered without loss wherever a peer did."""
+    """Returns whether pgtorii recovered without loss wherever Patroni or Pgpool-II did."""
     def is_lossless(outcomes: list[Outcome]) -> bool:
         return all(each.lost_commits == 0 for each in outcomes)
     _print_table(results, f"Seconds without a write / acknowledged commits lost. An outage exceeds {OUTAGE_LIMIT} s.",
                  recovery)
-    _print_table(results, "Lost connections / lost idle sessions / failed statements (SQLSTATE).", _effects)
+    _print_table(results, "Lost connections / lost idle sessions / failed statements (SQLSTATE).", _client_errors_cell)
     pairs = [(case, own, peer) for case, row in results.items() for own in row for peer in TARGETS[own].peers
              if row[own] and row.get(peer)]
     worse = [(case, own, peer) for case, own, peer in pairs

@@ -1,4 +1,4 @@
-"""The PostgreSQL servers of bench/failover. They are the same for every target."""
+"""The PostgreSQL servers of bench/failover. They are the same for every proxy that is compared."""
 
 import ctypes
 import fcntl
@@ -16,10 +16,10 @@ import harness
 links: Any = importlib.import_module("links")
 
 DETECTION = 20  # seconds until a silent server counts as failed; the lowest ttl that Patroni documents
-SETTINGS = {"log_statement": "none", "log_line_prefix": "%m %p ", "wal_log_hints": "on", "wal_init_zero": "off",
-            "dynamic_shared_memory_type": "sysv", "max_standby_streaming_delay": -1,
-            "wal_retrieve_retry_interval": "500ms", "wal_sender_timeout": f"{DETECTION}s",
-            "wal_receiver_timeout": f"{DETECTION}s"}
+POSTGRESQL_SETTINGS = {"log_statement": "none", "log_line_prefix": "%m %p ", "wal_log_hints": "on",
+                       "wal_init_zero": "off", "dynamic_shared_memory_type": "sysv", "max_standby_streaming_delay": -1,
+                       "wal_retrieve_retry_interval": "500ms", "wal_sender_timeout": f"{DETECTION}s",
+                       "wal_receiver_timeout": f"{DETECTION}s"}
 _CLONE_NEWNS, _CLONE_NEWIPC = 0x20000, 0x8000000
 _PR_SET_CHILD_SUBREAPER = 36
 _EXT4_IOC_SHUTDOWN, _EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
@@ -27,8 +27,10 @@ _EXT4_IOC_SHUTDOWN, _EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
 
 @dataclass(frozen=True)
 class Layout:
+    """The replication topology and storage of a cluster."""
+
     standbys: int = 2
-    synchronous_standby_names: str = "ANY 1 (primary, standby1, standby2)"  # unless the target manages it
+    synchronous_standby_names: str = "ANY 1 (primary, standby1, standby2)"  # unless the proxy or Patroni sets it
     cascade: bool = False  # standby2 streams from standby1
     has_data_disk: bool = False  # The primary's data directory, without pg_wal, is on a file system of its own.
 
@@ -64,7 +66,7 @@ class Server(harness.Server):
 
 
 class Cluster(harness.Cluster):
-    """Call start() once, and close() in any case."""
+    """Servers whose network connections can be cut. Call start() once, and close() even if that fails."""
 
     def __init__(self, layout: Layout):
         self.layout = layout
@@ -79,7 +81,7 @@ class Cluster(harness.Cluster):
         self.run("CREATE TABLE writes (id int); CREATE TABLE report (); CREATE TABLE bulk (filler text)")
 
     def close(self) -> None:
-        """Also kills the proxy and everything else that this process has started."""
+        """Kills the servers, the proxy and everything else that this process has started."""
         def kill_descendants() -> bool:
             pids = [each for each in harness.descendants_of(os.getpid()) if harness.state_of(each) not in ("Z", "")]
             harness.signal_each(pids, signal.SIGKILL)
@@ -101,7 +103,7 @@ class Cluster(harness.Cluster):
             server.run("SELECT pg_reload_conf()")
 
     def fail_data_disk(self) -> None:
-        """Every later access fails with EIO."""
+        """Shuts down the primary's file system, so that every later access fails with EIO."""
         assert self._disk.is_mount()
         descriptor = os.open(self._disk, os.O_RDONLY)
         fcntl.ioctl(descriptor, _EXT4_IOC_SHUTDOWN, struct.pack("I", _EXT4_GOING_FLAGS_NOLOGFLUSH))
@@ -120,7 +122,7 @@ class Cluster(harness.Cluster):
             shutil.rmtree(server.directory / "pg_wal")
             (server.directory / "pg_wal").symlink_to(self.directory / "wal")
         with (server.directory / "postgresql.conf").open("a") as file:
-            file.writelines(f"{name} = '{value}'\n" for name, value in SETTINGS.items())
+            file.writelines(f"{name} = '{value}'\n" for name, value in POSTGRESQL_SETTINGS.items())
         if self.layout.cascade and server is self.nodes[2]:
             path = server.directory / "postgresql.auto.conf"
             path.write_text(path.read_text().replace(f"port={self.primary.port}", f"port={self.nodes[1].port}"))

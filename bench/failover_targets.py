@@ -20,8 +20,10 @@ sample_scripts: Any = importlib.import_module("sample_scripts")
 
 
 class Running(NamedTuple):
+    """A proxy that has been started in front of the servers."""
+
     port: int
-    switch_over: Callable[[], object]  # to standby1
+    switch_over: Callable[[], object]  # makes standby1 the primary
     logs: list[Path]  # besides those in the directory of the cluster
 
 
@@ -85,7 +87,7 @@ def start_pgpool(cluster: Cluster, connections: int) -> Running:
 
 
 def start_patroni(cluster: Cluster, _: int) -> Running:
-    """The members join in order, so that standby1 is the synchronous standby."""
+    """Starts etcd, Patroni and HAProxy. The members join in order, so that standby1 is the synchronous standby."""
     etcd_port = _start_etcd(cluster)
     api_ports = [harness.hold_port() for _ in cluster.nodes]
     roles = ("primary", "sync" if cluster.layout.synchronous_standby_names else "replica", "replica")
@@ -171,6 +173,8 @@ def _patroni_configuration(cluster: Cluster, server: Server, api_port: int, etcd
 
 
 class Target(NamedTuple):
+    """A failover setup that the benchmark measures."""
+
     title: str
     start: Callable[[Cluster, int], Running]  # takes the number of client connections
     programs: tuple[str, ...] = ()

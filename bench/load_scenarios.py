@@ -28,7 +28,7 @@ from targets import Kind, Proxy
 Table = Iterator[list[str]]
 PGBOUNCER = next(kind for kind in targets.KINDS if kind.key == targets.TRANSACTION_REFERENCE)
 PGTORII = targets.with_settings("pgtorii, transaction", 2)
-DELAY = 0.005
+ONE_WAY_DELAY_SECONDS = 0.005
 
 
 @dataclass(frozen=True)
@@ -42,13 +42,13 @@ class Setup:
     rounds: int
 
     def init(self, setting: str = "") -> Kind:
-        """The configuration of init, with one more line."""
+        """Returns the configuration that `pgtorii init` has written, plus the line `setting`."""
         return targets.from_init(f"pgtorii, init, {setting}".rstrip(", "), self.init_files, setting + "\n")
 
     @contextmanager
     def proxy(self, kind: Kind, pool_size: int = 20, ports: list[int] | None = None,
               wrapper: list[str] | None = None) -> Iterator[Proxy]:
-        """A new process; `ports` replace those of the servers."""
+        """Yields a newly started proxy. With `ports`, it connects to those instead of the servers' own."""
         proxy = Proxy(kind, self.cluster, targets.Size(15_000, pool_size), self.program, wrapper, self.pgbouncer, ports)
         try:
             yield proxy
@@ -108,7 +108,7 @@ def causal_routes(setup: Setup) -> Table:
 
 
 def _pipeline_seconds(proxy: Proxy, sql: str, count: int) -> float:
-    """The median of five pipelines of one session."""
+    """Returns the median duration of five pipelines, each of `count` statements, in one session."""
     requests = b"".join(wire.parse(sql) + wire.bind(str(number + 1)) + wire.execute() + wire.SYNC
                         for number in range(count))
     seconds = []
@@ -128,7 +128,8 @@ def pipeline(setup: Setup) -> Table:
     """100 statements with a Sync each; 5 ms of delay to the servers, and 5 ms back."""
     yield ["statement", "target", "ms", "to PgBouncer"]
     with ExitStack() as stack:
-        ports = [stack.enter_context(closing(DistantServer(each.port, DELAY))).port for each in setup.cluster.servers]
+        ports = [stack.enter_context(closing(DistantServer(each.port, ONE_WAY_DELAY_SECONDS))).port
+                 for each in setup.cluster.servers]
         proxies = [stack.enter_context(setup.proxy(kind, ports=ports)) for kind in (PGBOUNCER, PGTORII, setup.init())]
         for sql in ("SELECT abalance FROM pgbench_accounts WHERE aid = $1",
                     "INSERT INTO pgbench_history (aid) VALUES ($1)"):
@@ -142,7 +143,7 @@ def logins(setup: Setup) -> Table:
     """1,000 or 10,000 clients connect at once to a cold pool of 20, and run a query; the server is 5 ms away."""
     yield ["target", "served", "seconds", "CPU ms", "server connections: opened", "at once"]
     for kind, count in itertools.product((PGBOUNCER, PGTORII), (1_000, 10_000)):
-        with (closing(DistantServer(setup.cluster.primary.port, DELAY)) as server,
+        with (closing(DistantServer(setup.cluster.primary.port, ONE_WAY_DELAY_SECONDS)) as server,
               setup.proxy(kind, ports=[server.port]) as proxy):
             before = Usage.of(proxy.pid)
             took = returning.come_back(proxy.port, DATABASE, count, 120, user=COLD_USER)
@@ -153,7 +154,7 @@ def logins(setup: Setup) -> Table:
 
 @contextmanager
 def _full_pool(proxy: Proxy, waiter_count: int) -> Iterator[Usage]:
-    """Clients wait for a pool of another database, and are served after the block. Yields the usage before they ask."""
+    """Keeps clients waiting for the full pool of another database. Yields the proxy's usage before they queue."""
     with ExitStack() as stack:
         clients = [stack.enter_context(wire.Wire(proxy.port)).log_in(user="postgres", database="postgres")
                    for _ in range(proxy.size.links + waiter_count)]
@@ -163,7 +164,7 @@ def _full_pool(proxy: Proxy, waiter_count: int) -> Iterator[Usage]:
         before = Usage.of(proxy.pid)
         for client in waiting:
             client.send(wire.query("SELECT 1"))
-        time.sleep(3 if waiting else 0)  # until all have been notified of their wait
+        time.sleep(3 if waiting else 0)  # until the proxy has told each client that it is queued
         yield before
         for client in holders:
             client.query("COMMIT")
@@ -240,7 +241,7 @@ def locks(setup: Setup) -> Table:
     counts.chmod(0o666)
     wrapper = ["env", f"LD_PRELOAD={library}", f"PGTORII_LOCK_COUNTS={counts}"]
 
-    def count(proxy: Proxy, clients: int = 32, write: str = "") -> str:
+    def locks_per_transaction(proxy: Proxy, clients: int = 32, write: str = "") -> str:
         def totals() -> tuple[int, ...]:
             return *struct.unpack("2Q", counts.read_bytes()), Usage.of(proxy.pid).wake_ups
 
@@ -252,12 +253,12 @@ def locks(setup: Setup) -> Table:
     for workers in (None, 1, 2, 8, 32):
         kind = targets.with_settings(str(workers), workers, "max_pool = 4\n") if workers else PGBOUNCER
         with setup.proxy(kind, 40, [setup.cluster.primary.port], wrapper) as proxy:
-            row = [kind.title, count(proxy)]
+            row = [kind.title, locks_per_transaction(proxy)]
             with _full_pool(proxy, 1000):
-                row.append(count(proxy))
-            row.append(count(proxy, 200))
+                row.append(locks_per_transaction(proxy))
+            row.append(locks_per_transaction(proxy, 200))
         with setup.proxy(setup.init(f"worker_threads = {workers}") if workers else kind, 40, None, wrapper) as proxy:
-            yield [*row, count(proxy, write="insert.sql")]
+            yield [*row, locks_per_transaction(proxy, write="insert.sql")]
 
 
 SCENARIOS = {each.__name__.replace("_", "-"): each

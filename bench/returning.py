@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import wire
 
-READY = wire.message(b"Z", b"I")
+READY_FOR_QUERY = wire.message(b"Z", b"I")
 QUERY = wire.query("SELECT 1")
 
 
@@ -59,7 +59,7 @@ def _is_served(client: Client) -> bool:
     if not got or b"SERROR\0" in got:
         raise RuntimeError(f"a client was turned away: {(client.received + got)[:200]!r}")
     client.received = (client.received + got)[-1024:]
-    if not client.received.endswith(READY):
+    if not client.received.endswith(READY_FOR_QUERY):
         return False
     client.received = b""
     client.ready_count += 1

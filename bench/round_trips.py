@@ -16,7 +16,7 @@ class Counter:
         threading.Thread(target=self._accept, args=(server_port,), daemon=True).start()
 
     def close(self) -> None:
-        """Stops listening. The connections end with the proxy."""
+        """Stops listening. Open connections end when the proxy under test closes them."""
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
 

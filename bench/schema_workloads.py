@@ -21,7 +21,7 @@ Run = Callable[[int], tuple[float, float]]  # runs for some seconds; returns the
 class Scale:
     """The size of an installation. The files in SCHEMAS get the fields as psql variables."""
 
-    tenants: int  # of ten tables each
+    tenants: int  # schemas of ten tables each
     partitions: int
     databases: int
     workers: int
@@ -41,15 +41,15 @@ def load(port: int, file: str, scale: Scale) -> None:
 
 
 @dataclass(frozen=True)
-class Scripts:
+class PgbenchMix:
     """pgbench with a random mix of scripts."""
 
     key: str
     weights: dict[str, int]  # by the text of a script; empty for pgbench -S
     clients: int = 8
-    links: int = 32
+    links: int = 32  # server connections in the pool
     prepares: bool = False
-    schema: str | None = None  # what it needs besides application.sql
+    schema: str | None = None  # a file in SCHEMAS to load after application.sql
 
     @contextmanager
     def client(self, port: int, scale: Scale, can_prepare: bool) -> Iterator[Run]:
@@ -73,12 +73,12 @@ class Scripts:
 
 
 @dataclass(frozen=True)
-class Databases:
+class ClientPerDatabase:
     """A client in each database reads once a second. At full speed, the reads would hide the cost of a database."""
 
     key: str
-    clients: int = 1  # at a time
-    links: int = 32
+    clients: int = 1  # clients that are active at a time
+    links: int = 32  # server connections in the pool
     schema: str = "databases.sql"
 
     @contextmanager
@@ -99,39 +99,41 @@ class Databases:
             yield run
 
 
-ITEM = "\\set k random(1, 10000)\n"
-READ = r"""\set s random(1, 5)
+PICK_RANDOM_ITEM = "\\set k random(1, 10000)\n"
+READ_SCRIPT = r"""\set s random(1, 5)
 \set t random(1, 10)
 SELECT name FROM s:s.t:t WHERE id = 1;"""
-TENANT = r"""\set s random(1, :tenants)
+TENANT_SCRIPT = r"""\set s random(1, :tenants)
 \set t random(1, 10)
 BEGIN;
 SET LOCAL search_path = s:s;
 SELECT name FROM t:t WHERE id = 1;
 COMMIT;"""
-TEMP_TABLE = """BEGIN;
+TEMP_TABLE_SCRIPT = """BEGIN;
 CREATE TEMP TABLE staged (id int) ON COMMIT DROP;
 INSERT INTO staged VALUES (1), (2);
 SELECT count(*) FROM staged JOIN items USING (id);
 COMMIT;"""
-LONG = f"""SELECT count(*) FROM items WHERE id IN ({",".join(map(str, range(1_000_000, 1_009_001)))});
+LONG_STATEMENT_SCRIPT = f"""SELECT count(*) FROM items WHERE id IN ({",".join(map(str, range(1_000_000, 1_009_001)))});
 SELECT name FROM items WHERE id = 1;"""
-BATCH = "\\set k random(1, 1000000000)\n" + " \\;\n".join(["INSERT INTO audit (id) VALUES (:k)"] * 100) + ";"
-DDL = "CREATE TABLE scratch_:client_id (i int);\nDROP TABLE scratch_:client_id;"
+INSERT_BATCH_SCRIPT = "\\set k random(1, 1000000000)\n" + " \\;\n".join(
+    ["INSERT INTO audit (id) VALUES (:k)"] * 100) + ";"
+DDL_SCRIPT = "CREATE TABLE scratch_:client_id (i int);\nDROP TABLE scratch_:client_id;"
 
-Workload = Scripts | Databases
+Workload = PgbenchMix | ClientPerDatabase
 WORKLOADS: tuple[Workload, ...] = (
-    Scripts("simple", {}),
-    Scripts("trigger", {ITEM + "UPDATE audited_items SET n = n + 1 WHERE id = :k;": 1}, links=4, prepares=True),
-    Scripts("temp-table", {TEMP_TABLE: 1}, clients=4),
-    Scripts("truncate", {READ: 2000, "TRUNCATE audit;": 1}),
-    Scripts("tenants", {TENANT: 1}),
-    Scripts("long-statement", {LONG: 1}, clients=1),
-    Scripts("temp-function", {ITEM + "SELECT report(:k);": 1}, clients=4),
-    Scripts("batch", {BATCH: 1}, clients=1),
-    Scripts("dynamic", {ITEM + "SELECT get_dynamic(:k);": 1}, clients=1),
-    Scripts("ddl", {READ: 1000, DDL: 1}),
+    PgbenchMix("simple", {}),
+    PgbenchMix("trigger", {PICK_RANDOM_ITEM + "UPDATE audited_items SET n = n + 1 WHERE id = :k;": 1}, links=4,
+               prepares=True),
+    PgbenchMix("temp-table", {TEMP_TABLE_SCRIPT: 1}, clients=4),
+    PgbenchMix("truncate", {READ_SCRIPT: 2000, "TRUNCATE audit;": 1}),
+    PgbenchMix("tenants", {TENANT_SCRIPT: 1}),
+    PgbenchMix("long-statement", {LONG_STATEMENT_SCRIPT: 1}, clients=1),
+    PgbenchMix("temp-function", {PICK_RANDOM_ITEM + "SELECT report(:k);": 1}, clients=4),
+    PgbenchMix("batch", {INSERT_BATCH_SCRIPT: 1}, clients=1),
+    PgbenchMix("dynamic", {PICK_RANDOM_ITEM + "SELECT get_dynamic(:k);": 1}, clients=1),
+    PgbenchMix("ddl", {READ_SCRIPT: 1000, DDL_SCRIPT: 1}),
     # These come last, so that their schemas do not affect the others.
-    Scripts("partitions", {"SELECT * FROM events WHERE day = 5 AND id = 1;": 1}, clients=2, schema="partitions.sql"),
-    Databases("databases"),
+    PgbenchMix("partitions", {"SELECT * FROM events WHERE day = 5 AND id = 1;": 1}, clients=2, schema="partitions.sql"),
+    ClientPerDatabase("databases"),
 )

@@ -8,8 +8,8 @@ import bulk_client
 import harness
 import servers
 
-TOTALS = ("SELECT (SELECT coalesce(sum(calls), 0)::bigint FROM pg_stat_statements WHERE dbid = datid),"
-          f" sessions FROM pg_stat_database WHERE datname = '{servers.DATABASE}'")
+TOTALS_QUERY = ("SELECT (SELECT coalesce(sum(calls), 0)::bigint FROM pg_stat_statements WHERE dbid = datid),"
+                f" sessions FROM pg_stat_database WHERE datname = '{servers.DATABASE}'")
 
 
 @dataclass(frozen=True)
@@ -25,7 +25,7 @@ class Counts:
         rows = []
         for server in cluster.servers:
             with server.session() as session:
-                rows += session.rows(TOTALS)
+                rows += session.rows(TOTALS_QUERY)
         return cls(sum(row[0] for row in rows), sum(row[1] for row in rows))
 
     def __sub__(self, earlier: "Counts") -> "Counts":
@@ -35,18 +35,18 @@ class Counts:
 @contextmanager
 def enabled(cluster: harness.Cluster) -> Iterator[None]:
     """The servers count statements only inside this block."""
-    def switch(track: str) -> None:
+    def set_tracking(track: str) -> None:
         for server in cluster.servers:
             server.set("pg_stat_statements.track", track)
 
-    switch("top")
+    set_tracking("top")
     yield
-    switch("none")
+    set_tracking("none")
 
 
 def verify(cluster: harness.Cluster) -> None:
     """Raises RuntimeError unless the counters find a known load, and no statement while disabled."""
-    def expect(statements: int) -> None:
+    def check_known_load(statements: int) -> None:
         before = Counts.of(cluster)
         for server in cluster.servers:
             client = bulk_client.Client(server.port, servers.DATABASE)
@@ -59,5 +59,5 @@ def verify(cluster: harness.Cluster) -> None:
             raise RuntimeError(f"the servers report {found} instead of {expected}")
 
     with enabled(cluster):
-        expect(5)
-    expect(0)
+        check_known_load(5)
+    check_known_load(0)

@@ -20,12 +20,12 @@ from program_options import parse_with_programs
 from schema_workloads import LARGE, SMALL, WORKLOADS, Run, Workload
 
 WARM_UP_SECONDS = 1
-TITLES = ["workload", "server CPU", "rate", "round trips", "proxy CPU", "server µs/tx", "round trips/tx",
-          "added round trips", "added ms", "RSS MB"]
+COLUMN_TITLES = ["workload", "server CPU", "rate", "round trips", "proxy CPU", "server µs/tx", "round trips/tx",
+                 "added round trips", "added ms", "RSS MB"]
 
 
 @dataclass
-class Side:
+class MeasuredProxy:
     """A proxy with a server of its own, and its figures in one workload. The lists have a value for each round."""
 
     kind: targets.Kind
@@ -34,16 +34,16 @@ class Side:
     seconds: list[float] = field(default_factory=list)
     server_cpu: list[float] = field(default_factory=list)
     proxy_cpu: list[float] = field(default_factory=list)
-    round_trips: float = 0  # of a transaction
+    round_trips: float = 0  # per transaction
     resident_bytes: int = 0
 
     def mean(self, values: list[float]) -> float:
-        """For a transaction, over all rounds: a mean of ratios would understate work that comes in bursts."""
+        """Returns the mean per transaction over all rounds. A mean of ratios would understate bursts of work."""
         return sum(values) / sum(self.transactions)
 
 
 @contextmanager
-def warm_proxy(side: Side, workload: Workload, options: argparse.Namespace,
+def warm_proxy(side: MeasuredProxy, workload: Workload, options: argparse.Namespace,
                server_port: int) -> Iterator[tuple[int, Run]]:
     """Starts a proxy and warms it up. Yields its process ID and its client."""
     proxy = targets.Proxy(side.kind, side.cluster, targets.Size(options.scale.databases, workload.links),
@@ -57,7 +57,7 @@ def warm_proxy(side: Side, workload: Workload, options: argparse.Namespace,
         proxy.stop()
 
 
-def time_rounds(sides: list[Side], workload: Workload, options: argparse.Namespace) -> None:
+def time_rounds(sides: list[MeasuredProxy], workload: Workload, options: argparse.Namespace) -> None:
     """The CPU clocks cover whole rounds, and so include what a proxy does in the background during the other's run."""
     def usage() -> list[accounting.Usage]:
         return [accounting.Usage.of(pid, servers.pids(side.cluster)) for side, pid, _ in running]
@@ -79,8 +79,8 @@ def time_rounds(sides: list[Side], workload: Workload, options: argparse.Namespa
             before = after
 
 
-def count_round_trips(side: Side, workload: Workload, options: argparse.Namespace) -> float:
-    """Takes a run of its own, because the relay would distort the times."""
+def count_round_trips(side: MeasuredProxy, workload: Workload, options: argparse.Namespace) -> float:
+    """Returns the round trips per transaction, from a separate run: the counting relay would distort timings."""
     with (closing(round_trips.Counter(side.cluster.primary.port)) as counter,
           warm_proxy(side, workload, options, counter.port) as (_, run)):
         before = counter.count
@@ -88,9 +88,9 @@ def count_round_trips(side: Side, workload: Workload, options: argparse.Namespac
         return (counter.count - before) / transactions
 
 
-def cells(theirs: Side, ours: Side, clients: int) -> list[str]:
-    """The figures under TITLES."""
-    def ratio(one: Side, other: Side, name: str) -> str:
+def result_cells(theirs: MeasuredProxy, ours: MeasuredProxy, clients: int) -> list[str]:
+    """Formats the measurements in the order of COLUMN_TITLES. `theirs` is PgBouncer, and `ours` pgtorii."""
+    def ratio(one: MeasuredProxy, other: MeasuredProxy, name: str) -> str:
         values, reference = getattr(one, name), getattr(other, name)
         rounds = [a / m / (b / n) for a, m, b, n in zip(values, one.transactions, reference, other.transactions)]
         return f"{one.mean(values) / other.mean(reference):.2f} [{min(rounds):.2f}–{max(rounds):.2f}]"
@@ -108,19 +108,20 @@ def cells(theirs: Side, ours: Side, clients: int) -> list[str]:
 
 def measure(workload: Workload, clusters: list[harness.Cluster], options: argparse.Namespace) -> list[str]:
     """A row of the table. pgtorii warms up last, so that it gains no time for work in the background."""
-    theirs = Side(next(kind for kind in targets.KINDS if kind.key == targets.TRANSACTION_REFERENCE), clusters[0])
-    ours = Side(targets.with_many_pools(options.workers), clusters[1])
+    theirs = MeasuredProxy(next(kind for kind in targets.KINDS if kind.key == targets.TRANSACTION_REFERENCE),
+                           clusters[0])
+    ours = MeasuredProxy(targets.with_many_pools(options.workers), clusters[1])
     for cluster in clusters:
         for file in filter(None, (workload.schema, "vacuum.sql")):
             schema_workloads.load(cluster.primary.port, file, options.scale)
     time_rounds([theirs, ours], workload, options)
     for side in (theirs, ours):
         side.round_trips = count_round_trips(side, workload, options)
-    return [workload.key, *cells(theirs, ours, workload.clients)]
+    return [workload.key, *result_cells(theirs, ours, workload.clients)]
 
 
-def parse() -> argparse.Namespace:
-    """The command line."""
+def parse_options() -> argparse.Namespace:
+    """Parses and validates the command line."""
     keys = [workload.key for workload in WORKLOADS]
     parser = argparse.ArgumentParser(prog="bench/run --server-load", description=__doc__, allow_abbrev=False)
     parser.add_argument("--server-load", action="store_true", help=argparse.SUPPRESS)
@@ -148,10 +149,10 @@ def parse() -> argparse.Namespace:
 
 def main() -> int:
     """Exit status: 0 when both proxies ran every workload, 1 when one failed."""
-    options = parse()
+    options = parse_options()
     raise_file_limit()
     harness.install_clean_up()
-    rows, status = [TITLES], 0
+    rows, status = [COLUMN_TITLES], 0
     try:
         with ExitStack() as stack:
             say("starting PostgreSQL")
@@ -164,7 +165,7 @@ def main() -> int:
                     rows.append(measure(workload, clusters, options))
                 except RUN_ERRORS as error:
                     say(f"{workload.key} failed: {error}")
-                    rows.append([workload.key, "failed", *[""] * (len(TITLES) - 2)])
+                    rows.append([workload.key, "failed", *[""] * (len(COLUMN_TITLES) - 2)])
                     status = 1
     except KeyboardInterrupt:
         return 130

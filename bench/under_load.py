@@ -23,8 +23,8 @@ CREATE FUNCTION bench_slow_on(port int) RETURNS int STABLE LANGUAGE sql
 """
 
 
-def parse() -> argparse.Namespace:
-    """The command line."""
+def parse_options() -> argparse.Namespace:
+    """Parses and validates the command line."""
     parser = argparse.ArgumentParser(prog="bench/run --under-load", description=__doc__, allow_abbrev=False)
     parser.add_argument("--under-load", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--only", metavar="NAME,...", default=",".join(SCENARIOS), help="some of %(default)s")
@@ -39,7 +39,7 @@ def parse() -> argparse.Namespace:
 
 
 def run_init(program: Path, cluster: harness.Cluster) -> Path:
-    """Returns the directory of the files."""
+    """Runs `pgtorii init`, and returns the directory of the configuration that it has written."""
     files, log = harness.make_directory(), harness.make_directory() / "log"
     command = [program, "init", "--apply", "-D", files, "-p", str(harness.hold_port()),
                f"host=127.0.0.1 port={cluster.primary.port} user=postgres dbname=postgres"]
@@ -51,7 +51,7 @@ def run_init(program: Path, cluster: harness.Cluster) -> Path:
 
 def main() -> int:
     """Exit status: 0 when all targets ran every scenario, otherwise 1."""
-    options = parse()
+    options = parse_options()
     program, status = options.program, 0
     raise_file_limit()
     harness.install_clean_up()

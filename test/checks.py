@@ -21,8 +21,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 TIDY_BASE = ROOT / "test/tidy_base"  # a commit that has passed clang-tidy
-BATCH = 20  # files that clang-tidy reads together: a gigabyte of memory at most
-CPP = ("*.cpp", "*.hpp")
+TIDY_BATCH_SIZE = 20  # files that clang-tidy reads together: a gigabyte of memory at most
+CPP_PATTERNS = ("*.cpp", "*.hpp")
 
 
 def git(*arguments: str) -> list[str]:
@@ -56,7 +56,7 @@ def files(*patterns: str) -> list[str]:
     return sorted({name for name in known if (ROOT / name).is_file()})
 
 
-def scripts(interpreter: str, suffix: str) -> list[str]:
+def scripts_for(interpreter: str, suffix: str) -> list[str]:
     """Files that this interpreter runs, by their names or their first lines."""
     def is_script(name: str) -> bool:
         if name.endswith(suffix):
@@ -69,30 +69,30 @@ def scripts(interpreter: str, suffix: str) -> list[str]:
     return [name for name in files("*") if is_script(name)]
 
 
-def run(*command: str) -> bool:
+def run_tool(*command: str) -> bool:
     """Runs a tool, shows its output, and returns whether it succeeded."""
     return subprocess.run(command, cwd=ROOT).returncode == 0
 
 
 def check_format(_) -> bool:
-    sources = nonempty(files(*CPP, "*.c"))
-    if run("clang-format-19", "--dry-run", "-Werror", *sources):
+    sources = nonempty(files(*CPP_PATTERNS, "*.c"))
+    if run_tool("clang-format-19", "--dry-run", "-Werror", *sources):
         return True
     print("\nclang-format-19 -i FILE... lays them out.")
     return False
 
 
 def check_shell(_) -> bool:
-    return run("shellcheck", "--external-sources", *nonempty(scripts("(ba)?sh", ".sh")))
+    return run_tool("shellcheck", "--external-sources", *nonempty(scripts_for("(ba)?sh", ".sh")))
 
 
 def check_python(_) -> bool:
-    return run("/usr/bin/python3", "-m", "flake8", *nonempty(scripts("python3", ".py")))
+    return run_tool("/usr/bin/python3", "-m", "flake8", *nonempty(scripts_for("python3", ".py")))
 
 
 def check_types(_) -> bool:
-    typed = [name for name in scripts("python3", ".py") if not name.startswith("test/")]
-    return run("/usr/bin/python3", "-m", "mypy", "--scripts-are-modules", *nonempty(typed))
+    typed = [name for name in scripts_for("python3", ".py") if not name.startswith("test/")]
+    return run_tool("/usr/bin/python3", "-m", "mypy", "--scripts-are-modules", *nonempty(typed))
 
 
 def changed_sources() -> list[str] | None:
@@ -102,8 +102,8 @@ def changed_sources() -> list[str] | None:
                                                      TIDY_BASE.read_text().strip())
     if not base or git("diff", "--name-only", *base, "--", ".clang-tidy"):
         return None
-    changed = git("diff", "--name-only", "--diff-filter=d", *base, "--", *CPP)
-    changed += git("ls-files", "--others", "--exclude-standard", "--", *CPP)
+    changed = git("diff", "--name-only", "--diff-filter=d", *base, "--", *CPP_PATTERNS)
+    changed += git("ls-files", "--others", "--exclude-standard", "--", *CPP_PATTERNS)
     sources = {str(Path(name).with_suffix(".cpp")) for name in changed}
     return sorted(name if (ROOT / name).exists() else str(Path(name).with_suffix(".hpp")) for name in sources)
 
@@ -166,7 +166,7 @@ def check_tidy(options: argparse.Namespace) -> bool:
     batches = []
     for _, folder in itertools.groupby(sorted(sources, key=library_of), library_of):
         names = [str(path) for path in folder]
-        batches += [names[begin:begin + BATCH] for begin in range(0, len(names), BATCH)]
+        batches += [names[begin:begin + TIDY_BATCH_SIZE] for begin in range(0, len(names), TIDY_BATCH_SIZE)]
     printed: set[str] = set()  # a finding in a header recurs in every batch that includes it
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         for found in pool.map(tidy.check, batches):

@@ -7,7 +7,7 @@ import wire
 from relay import Relay
 
 
-class Decoder:
+class StatementDecoder:
     """Follows the messages of one unencrypted client connection. Appends the text of each Query and Execute."""
 
     def __init__(self, statements: list[str]):
@@ -38,11 +38,11 @@ class Decoder:
 
 
 class Tap(Relay):
-    """A statement is in `statements` before the target receives it."""
+    """A TCP relay that appends each statement to `statements` before it forwards it to the port `target`."""
 
     def __init__(self, target: int):
         super().__init__(target=target)
         self.statements: list[str] = []
 
     def make_observer(self) -> Callable[[bytes], None]:
-        return Decoder(self.statements).feed
+        return StatementDecoder(self.statements).feed

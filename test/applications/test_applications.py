@@ -16,12 +16,12 @@ from traffic import Meter, Traffic, count_containing
 
 HERE = Path(__file__).parent
 TEST_LIMIT = 900  # seconds
-PACKAGES = ("postgraphile@4.14.1", "jsonwebtoken@9.0.3", "graphile-worker@0.16.6", "sequelize@6.37.8", "pg@8.23.1",
-            "drizzle-orm@0.45.4", "postgres@4.3.0")
+NPM_PACKAGES = ("postgraphile@4.14.1", "jsonwebtoken@9.0.3", "graphile-worker@0.16.6", "sequelize@6.37.8", "pg@8.23.1",
+                "drizzle-orm@0.45.4", "postgres@4.3.0")
 REQUESTS = 120  # in each round; every fifth inserts a row into the table events
 ROUNDS_MEASURED = 2
 ROUNDS_MAX = 16
-ADDED_RATIO_LIMIT = 0.2
+ADDED_STATEMENTS_RATIO_LIMIT = 0.2
 STANDBY_SHARE_MIN = 0.9  # causal_reads sends a read to the primary if no standby catches up in time
 HIT_SHARE_MIN = 0.9
 
@@ -34,7 +34,7 @@ database_numbers = itertools.count(1)
 
 @dataclass(frozen=True)
 class Application:
-    """Statements are identified by a part of their text."""
+    """A Node.js program under test. The *_read fields are substrings that identify its statements in a log."""
     name: str
     balanced_read: str  # outside writing transactions, and never answered from the cache
     repeated_read: str = ""  # of a table that does not change
@@ -57,8 +57,8 @@ def prepare(cluster):
 
 
 @functools.cache
-def programs() -> Path:
-    return shutil.copytree(HERE / "programs", npm.install(PACKAGES, seconds=300), dirs_exist_ok=True)
+def installed_programs() -> Path:
+    return shutil.copytree(HERE / "programs", npm.install(NPM_PACKAGES, seconds=300), dirs_exist_ok=True)
 
 
 def wait_until_idle(cluster) -> None:
@@ -76,7 +76,7 @@ def measure(cluster, application: Application, port: int, *, reads_own_writes: b
 
     Returns the traffic of the last rounds, and the number of server connections that each round opened.
     """
-    command = ["node", programs() / f"{application.name}.js"]
+    command = ["node", installed_programs() / f"{application.name}.js"]
     database = f"{application.name}_{next(database_numbers)}"
     cluster.primary.run(f"CREATE DATABASE {database} OWNER application")
     cluster.primary.run((HERE / "schema.sql").read_text(), dbname=database)
@@ -87,7 +87,7 @@ def measure(cluster, application: Application, port: int, *, reads_own_writes: b
             "PGHOST": "127.0.0.1", "PGPORT": str(at_port), "PGUSER": "application", "PGDATABASE": database,
             "REQUESTS": str(REQUESTS), "READS_OWN_WRITES": "on" if reads_own_writes else "off"})
 
-    if application.has_migrations:  # they read their own writes, which needs causal_reads
+    if application.has_migrations:  # migrations read their own writes, which needs causal_reads
         assert harness.wait_for_end(start(port if reads_own_writes else cluster.primary.port, "migrate")) == 0, \
             output.since()
     cluster.wait_for_replay()
@@ -127,14 +127,14 @@ def check_direct(cluster, application: Application) -> None:
         assert count_containing(traffic.on_primary, read) == count_containing(traffic.sent, read) >= REQUESTS
 
 
-def check(cluster, application: Application, settings: dict) -> None:
+def check_through_proxy(cluster, application: Application, settings: dict) -> None:
     faults = []
     with Gate(cluster, **settings) as gate:
         traffic, _ = measure(cluster, application, gate.port, reads_own_writes="causal_reads" in settings)
     logged = traffic.on_primary + traffic.on_standbys
     if traffic.connections:
         faults.append(f"{traffic.connections} new server connections in the last rounds")
-    if traffic.added_ratio >= ADDED_RATIO_LIMIT:
+    if traffic.added_ratio >= ADDED_STATEMENTS_RATIO_LIMIT:
         faults.append(f"{traffic.added_ratio:.3f} statements added to each")
 
     balanced, reads = (count_containing(each, application.balanced_read) for each in (traffic.on_standbys, logged))
@@ -158,11 +158,11 @@ def test_postgraphile_on_direct_connections(cluster):
 
 
 def test_postgraphile_in_session_pooling(cluster):
-    check(cluster, POSTGRAPHILE, SESSION_POOLING | {"load_balance_after_set_config": "on"})
+    check_through_proxy(cluster, POSTGRAPHILE, SESSION_POOLING | {"load_balance_after_set_config": "on"})
 
 
 def test_postgraphile_in_transaction_pooling(cluster):
-    check(cluster, POSTGRAPHILE, TRANSACTION_POOLING)
+    check_through_proxy(cluster, POSTGRAPHILE, TRANSACTION_POOLING)
 
 
 def test_graphile_worker_on_direct_connections(cluster):
@@ -170,11 +170,11 @@ def test_graphile_worker_on_direct_connections(cluster):
 
 
 def test_graphile_worker_in_session_pooling(cluster):
-    check(cluster, GRAPHILE_WORKER, SESSION_POOLING)
+    check_through_proxy(cluster, GRAPHILE_WORKER, SESSION_POOLING)
 
 
 def test_graphile_worker_in_transaction_pooling(cluster):
-    check(cluster, GRAPHILE_WORKER, TRANSACTION_POOLING)
+    check_through_proxy(cluster, GRAPHILE_WORKER, TRANSACTION_POOLING)
 
 
 def test_sequelize_on_direct_connections(cluster):
@@ -182,11 +182,11 @@ def test_sequelize_on_direct_connections(cluster):
 
 
 def test_sequelize_in_session_pooling(cluster):
-    check(cluster, SEQUELIZE, SESSION_POOLING)
+    check_through_proxy(cluster, SEQUELIZE, SESSION_POOLING)
 
 
 def test_sequelize_in_transaction_pooling(cluster):
-    check(cluster, SEQUELIZE, TRANSACTION_POOLING)
+    check_through_proxy(cluster, SEQUELIZE, TRANSACTION_POOLING)
 
 
 def test_drizzle_on_direct_connections(cluster):
@@ -194,8 +194,8 @@ def test_drizzle_on_direct_connections(cluster):
 
 
 def test_drizzle_in_session_pooling(cluster):
-    check(cluster, DRIZZLE, SESSION_POOLING)
+    check_through_proxy(cluster, DRIZZLE, SESSION_POOLING)
 
 
 def test_drizzle_in_transaction_pooling(cluster):
-    check(cluster, DRIZZLE, TRANSACTION_POOLING)
+    check_through_proxy(cluster, DRIZZLE, TRANSACTION_POOLING)

@@ -12,8 +12,8 @@ from tap import Tap
 INTERNAL_NAME_END = re.compile(r"^internal statement(/pgtorii: internal statement)?: ")
 
 
-def counted(text: str) -> list[str]:
-    """Splits a batch of pgtorii's, and gives one spelling to the start of a transaction and one to its end."""
+def normalized_statements(text: str) -> list[str]:
+    """Splits statements that pgtorii has sent in one message. Spells transaction starts BEGIN, and ends END."""
     spellings = {"begin": "BEGIN", "start transaction": "BEGIN", "commit": "END", "rollback": "END"}
     return [spellings.get(each.lower().strip(" ;"), each) for each in text.split("\n;")]
 
@@ -29,6 +29,7 @@ class Traffic:
 
     @property
     def added(self) -> Counter:
+        """The statements that the servers ran although the application did not send them."""
         return self.on_primary + self.on_standbys - self.sent
 
     @property
@@ -65,6 +66,6 @@ class Meter:
                 if entry.database != self._database:
                     traffic.monitoring += 1
                 elif entry.how != "refused":
-                    logged.update(counted(INTERNAL_NAME_END.sub("", entry.text)))
-        traffic.sent.update(each for text in self._tap.statements[self._first:] for each in counted(text))
+                    logged.update(normalized_statements(INTERNAL_NAME_END.sub("", entry.text)))
+        traffic.sent.update(each for text in self._tap.statements[self._first:] for each in normalized_statements(text))
         return traffic

@@ -10,10 +10,10 @@ from login_burst import Burst
 
 STANDBYS = 0
 POOL_SIZE = 5
-LOOKUP_CONNECTIONS = 2  # connections beyond the pool
-FILES = {"pool_hba.conf": "host all postgres,trusted,limited all trust\nhost all typed all password\n"
-                          "host all all all scram-sha-256\n",
-         "pool_passwd": "stored:TEXTright\n"}
+LOOKUP_CONNECTIONS = 2  # server connections that pgtorii may open for lookups, beyond POOL_SIZE
+AUTH_FILES = {"pool_hba.conf": "host all postgres,trusted,limited all trust\nhost all typed all password\n"
+                               "host all all all scram-sha-256\n",
+              "pool_passwd": "stored:TEXTright\n"}
 AUTH_QUERY = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolname = 'queried'"
 
 
@@ -27,13 +27,13 @@ def prepare(cluster):
     harness.wait_until(lambda: cluster.primary.one("SHOW log_connections") == "on", "connections are logged")
 
 
-def started(cluster, **settings) -> Gate:
-    return Gate(cluster, weights=(1,), files=FILES,
+def proxy_with_small_pool(cluster, **settings) -> Gate:
+    return Gate(cluster, weights=(1,), files=AUTH_FILES,
                 **{"num_init_children": POOL_SIZE, "max_pool": 4, "enable_pool_hba": "on", "worker_threads": 2,
                    "health_check_period": 0, "sr_check_period": 0, **settings})
 
 
-def no_new_connections(cluster):
+def stalled_postmaster(cluster):
     return harness.stalled(cluster.primary.process.pid)
 
 
@@ -43,48 +43,49 @@ def begin_login(gate, user: str) -> wire.Wire:
     return client
 
 
-def server_logins(cluster, mark: int, user: str) -> int:
+def count_server_logins(cluster, mark: int, user: str) -> int:
     return cluster.primary.log.since(mark).count(f"connection authorized: user={user} ")
 
 
 def check_burst(cluster, gate, user: str, count: int) -> None:
     mark = cluster.primary.log.mark()
     with Burst(gate.port) as burst:
-        with no_new_connections(cluster):
+        with stalled_postmaster(cluster):
             for _ in range(count // 100):
                 burst.connect(100, user)
                 burst.advance(0)  # on a busy machine, the first clients would otherwise count as stalled
             burst.advance()
         assert burst.finish() == {"served": count}, burst.results
-    opened = server_logins(cluster, mark, user)
+    opened = count_server_logins(cluster, mark, user)
     assert 0 < opened <= POOL_SIZE + LOOKUP_CONNECTIONS, (user, opened)
 
 
 def test_a_burst_opens_no_more_connections_than_the_pool_holds(cluster):
     for (mode, hba), workers in zip(itertools.product(("session", "transaction"), ("on", "off")), (1, 2, 8, 1),
                                     strict=True):
-        with started(cluster, pool_mode=mode, enable_pool_hba=hba, worker_threads=workers, auth_query=AUTH_QUERY,
-                     node_connection_limit_list="0:20") as gate:
+        with proxy_with_small_pool(cluster, pool_mode=mode, enable_pool_hba=hba, worker_threads=workers,
+                                   auth_query=AUTH_QUERY, node_connection_limit_list="0:20") as gate:
             for user in ("trusted", "stored", "queried"):
                 check_burst(cluster, gate, user, 100)
 
 
 def test_ten_thousand_logins_are_all_served(cluster):
-    with started(cluster, pool_mode="transaction", authentication_timeout=600) as gate:
+    with proxy_with_small_pool(cluster, pool_mode="transaction", authentication_timeout=600) as gate:
         check_burst(cluster, gate, "stored", 10_000)
 
 
 def test_each_pass_through_client_is_authenticated_separately(cluster):
-    with started(cluster, enable_pool_hba="off", login_count_max=10) as gate, Burst(gate.port) as burst:
-        with no_new_connections(cluster):
+    with proxy_with_small_pool(cluster, enable_pool_hba="off", login_count_max=10) as gate, Burst(gate.port) as burst:
+        with stalled_postmaster(cluster):
             for password in 30 * ("right", "wrong"):
                 burst.connect(1, "passed", password)
         assert burst.finish() == {"served": 30, "28P01": 30}, burst.results
 
 
 def test_a_client_that_withholds_its_password_blocks_no_other_login(cluster):
-    with started(cluster, enable_pool_hba="off", authentication_timeout=600) as gate, Burst(gate.port) as burst:
-        with no_new_connections(cluster):
+    with proxy_with_small_pool(cluster, enable_pool_hba="off", authentication_timeout=600) as gate, \
+            Burst(gate.port) as burst:
+        with stalled_postmaster(cluster):
             silent = begin_login(gate, "passed")
             burst.connect(2, "passed")
         with silent:
@@ -92,8 +93,8 @@ def test_a_client_that_withholds_its_password_blocks_no_other_login(cluster):
 
 
 def test_concurrent_clear_text_passwords_are_verified_separately(cluster):
-    with started(cluster) as gate, contextlib.ExitStack() as stack:
-        with no_new_connections(cluster):
+    with proxy_with_small_pool(cluster) as gate, contextlib.ExitStack() as stack:
+        with stalled_postmaster(cluster):
             clients = [(stack.enter_context(begin_login(gate, "typed")), each) for each in 5 * ("right", "wrong")]
             for client, password in clients:
                 assert client.read().kind == "R"
@@ -102,31 +103,32 @@ def test_concurrent_clear_text_passwords_are_verified_separately(cluster):
 
 
 def test_a_rejection_is_shared_by_waiting_logins_but_not_cached(cluster):
-    with started(cluster) as gate, Burst(gate.port) as burst:
+    with proxy_with_small_pool(cluster) as gate, Burst(gate.port) as burst:
         mark = cluster.primary.log.mark()
-        with no_new_connections(cluster):
+        with stalled_postmaster(cluster):
             burst.connect(100, "trusted", database="later")
             burst.advance()
         assert burst.finish() == {"3D000": 100}
-        assert server_logins(cluster, mark, "trusted") < 10
+        assert count_server_logins(cluster, mark, "trusted") < 10
         cluster.run("CREATE DATABASE later")
         assert gate.one("SELECT 1", user="trusted", dbname="later") == 1
 
 
 def test_another_login_takes_over_when_the_first_leaves_or_times_out(cluster):
-    with started(cluster, authentication_timeout=2) as gate, Burst(gate.port) as burst:
+    with proxy_with_small_pool(cluster, authentication_timeout=2) as gate, Burst(gate.port) as burst:
         mark = cluster.primary.log.mark()
-        with no_new_connections(cluster), begin_login(gate, "trusted") as first:
+        with stalled_postmaster(cluster), begin_login(gate, "trusted") as first:
             gate.reload(authentication_timeout=600)
             with begin_login(gate, "trusted"):
                 burst.connect(50, "trusted")
                 assert "timeout" in first.answer().error["M"]
         assert burst.finish() == {"served": 50}
-        assert server_logins(cluster, mark, "trusted") <= POOL_SIZE + LOOKUP_CONNECTIONS + 2
+        assert count_server_logins(cluster, mark, "trusted") <= POOL_SIZE + LOOKUP_CONNECTIONS + 2
 
 
 def test_a_cancel_request_bypasses_logins_that_wait_for_a_server(cluster):
-    with started(cluster, enable_pool_hba="off", login_count_max=5, num_init_children=1, max_pool=1) as gate, \
+    with proxy_with_small_pool(cluster, enable_pool_hba="off", login_count_max=5, num_init_children=1,
+                               max_pool=1) as gate, \
             gate.wire() as holder, Burst(gate.port) as burst:
         holder.send(wire.query("SELECT pg_sleep(600)"))
         cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
@@ -141,7 +143,8 @@ def test_a_cancel_request_bypasses_logins_that_wait_for_a_server(cluster):
 def test_a_connection_limit_of_the_server_rejects_at_once(cluster):
     cluster.run("ALTER ROLE limited CONNECTION LIMIT 0")
     cluster.run("CREATE DATABASE closed CONNECTION LIMIT 0")
-    with started(cluster, failover_hold_timeout=600, authentication_timeout=20) as gate, Burst(gate.port) as burst:
+    with proxy_with_small_pool(cluster, failover_hold_timeout=600, authentication_timeout=20) as gate, \
+            Burst(gate.port) as burst:
         burst.connect(20, "limited")
         burst.connect(20, "trusted", database="closed")
         assert burst.finish() == {"53300": 40}, burst.results

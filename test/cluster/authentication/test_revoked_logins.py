@@ -13,8 +13,8 @@ PORT_QUERY = "SELECT inet_server_port()"
 WRITE = "INSERT INTO t VALUES (1)"
 AUTH_QUERY = ("SELECT rolname, CASE WHEN rolvaliduntil < now() THEN NULL ELSE rolpassword END"
               " FROM pg_authid WHERE rolname = $1 AND rolcanlogin")
-SLEEPING = "wait_event = 'PgSleep'"
-ROLE_CHECK = "application_name = 'pgtorii role check'"
+IN_PG_SLEEP = "wait_event = 'PgSleep'"
+IS_ROLE_CHECK_BACKEND = "application_name = 'pgtorii role check'"
 
 
 def prepare(cluster):
@@ -25,12 +25,12 @@ def prepare(cluster):
         server.write_hba("host all postgres 127.0.0.1/32 trust", "host all all 127.0.0.1/32 scram-sha-256")
 
 
-def create(cluster, *roles: str) -> None:
+def create_roles(cluster, *roles: str) -> None:
     cluster.run("".join(f"CREATE ROLE {role} LOGIN PASSWORD 'one';" for role in roles))
 
 
 @contextlib.contextmanager
-def started(cluster, passwords: str = "", **settings):
+def proxy_and_connector(cluster, passwords: str = "", **settings):
     """Yields pgtorii and a function that opens a session."""
     hba = "host all postgres all trust\nhost all /^typed all password\nhost all all all scram-sha-256\n"
     defaults = {"enable_pool_hba": "on", "auth_delay": 0, "auth_cache_expire": 3600, "pool_mode": "transaction"}
@@ -44,7 +44,7 @@ def started(cluster, passwords: str = "", **settings):
         yield gate, connect
 
 
-def refusal(gate, user: str, password: str, database: str = "postgres") -> str | None:
+def login_sqlstate(gate, user: str, password: str, database: str = "postgres") -> str | None:
     with wire.Wire(gate.port) as client:
         error = client.prove(password, user=user, database=database).error
     return error and error["C"]
@@ -55,25 +55,25 @@ def close_backends(cluster, user: str) -> None:
         server.terminate(f"SELECT pid FROM pg_stat_activity WHERE usename = '{user}'")
 
 
-def assert_works(client: wire.Wire) -> None:
+def assert_reads_and_writes(client: wire.Wire) -> None:
     for sql in (PORT_QUERY, WRITE):
         answer = client.query(sql)
         assert answer.tags and not answer.error, answer.error
 
 
-def assert_ends(client: wire.Wire, sqlstate: str) -> None:
+def assert_session_ends(client: wire.Wire, sqlstate: str) -> None:
     error = client.answer().error
     assert (error["S"], error["C"]) == ("FATAL", sqlstate), error
     assert client.is_closed()
 
 
-def wait_for_checks(cluster, count: int) -> None:
+def wait_for_role_checks(cluster, count: int) -> None:
     mark = cluster.primary.log.mark()
     harness.wait_until(lambda: len(cluster.primary.statements(mark, "r.rolcanlogin")) >= count, "roles are checked")
 
 
 @contextlib.contextmanager
-def lagging(standby):
+def paused_replay(standby):
     standby.pause_replay()
     try:
         yield
@@ -84,20 +84,20 @@ def lagging(standby):
 def test_sessions_follow_pool_passwd_in_either_order(cluster):
     for mode in ("transaction", "session"):
         user = f"web_{mode}"
-        create(cluster, user)
+        create_roles(cluster, user)
         entries = f"guest:TEXTone\n{user}:TEXT{{0}}\nserver_user/{user}:TEXT{{0}}\n"
-        with started(cluster, entries.format("one"), pool_mode=mode, database_alias_list="shop:postgres",
-                     server_user_list=f"shop:{user}") as (gate, connect):
+        with proxy_and_connector(cluster, entries.format("one"), pool_mode=mode, database_alias_list="shop:postgres",
+                                 server_user_list=f"shop:{user}") as (gate, connect):
             clients = [connect(user), connect("guest", database="shop")]
-            with lagging(cluster.standbys[0]):
+            with paused_replay(cluster.standbys[0]):
                 cluster.primary.run(f"ALTER ROLE {user} PASSWORD 'two'")
                 gate.write_files({"pool_passwd": entries.format("two")})
                 gate.reload()
                 close_backends(cluster, user)
                 clients.append(connect(user, "two"))
-                assert refusal(gate, user, "one") == "28P01"
+                assert login_sqlstate(gate, user, "one") == "28P01"
                 for client in clients:
-                    assert_works(client)
+                    assert_reads_and_writes(client)
                     assert int(client.query(PORT_QUERY).one) == cluster.standbys[0].port
             gate.write_files({"pool_passwd": entries.format("three")})
             gate.reload()
@@ -105,81 +105,82 @@ def test_sessions_follow_pool_passwd_in_either_order(cluster):
                 cluster.run(f"ALTER ROLE {user} PASSWORD '{on_server}'")
                 close_backends(cluster, user)
                 clients.append(connect(user, "three"))
-                assert refusal(gate, user, "two") == "28P01"
+                assert login_sqlstate(gate, user, "two") == "28P01"
                 for client in clients:
-                    assert_works(client)
+                    assert_reads_and_writes(client)
 
 
 def test_an_old_password_cannot_log_in_through_the_new_entry(cluster):
     """Once the pool_passwd entry is removed, the servers verify the client's clear-text password."""
-    create(cluster, "typed_old")
-    with started(cluster, "typed_old:TEXTone\n") as (gate, connect):
+    create_roles(cluster, "typed_old")
+    with proxy_and_connector(cluster, "typed_old:TEXTone\n") as (gate, connect):
         client = connect("typed_old")
         cluster.run("ALTER ROLE typed_old PASSWORD 'two'")
         for entry in ("typed_old:TEXTtwo\n", "other:TEXTone\n"):
             gate.write_files({"pool_passwd": entry})
             gate.reload()
             close_backends(cluster, "typed_old")
-            assert_works(client)
-            assert refusal(gate, "typed_old", "one") == "28P01"
+            assert_reads_and_writes(client)
+            assert login_sqlstate(gate, "typed_old", "one") == "28P01"
 
 
 def test_auth_query_accepts_a_new_password_at_once(cluster):
-    create(cluster, "bob", "typed_bob")
-    with started(cluster, auth_query=AUTH_QUERY) as (gate, connect), lagging(cluster.standbys[0]):
+    create_roles(cluster, "bob", "typed_bob")
+    with proxy_and_connector(cluster, auth_query=AUTH_QUERY) as (gate, connect), paused_replay(cluster.standbys[0]):
         for user in ("bob", "typed_bob"):
-            assert_works(connect(user))
+            assert_reads_and_writes(connect(user))
             cluster.primary.run(f"ALTER ROLE {user} PASSWORD 'two'")
-            assert_works(connect(user, "two"))
+            assert_reads_and_writes(connect(user, "two"))
             cluster.primary.run(f"ALTER ROLE {user} PASSWORD 'three'")
-            assert refusal(gate, user, "two") == "28P01"
+            assert login_sqlstate(gate, user, "two") == "28P01"
 
 
 def test_a_session_outlives_its_password_until_it_needs_a_connection(cluster):
     changes = {"changed": "PASSWORD 'two'", "expired": "VALID UNTIL '2001-01-01'"}
-    create(cluster, *changes)
-    with started(cluster, auth_query=AUTH_QUERY, weights=(1, 0), worker_threads=1, pool_mode="session",
-                 user_pool_mode_list="expired:transaction") as (gate, connect):
+    create_roles(cluster, *changes)
+    with proxy_and_connector(cluster, auth_query=AUTH_QUERY, weights=(1, 0), worker_threads=1, pool_mode="session",
+                             user_pool_mode_list="expired:transaction") as (gate, connect):
         clients = {user: connect(user) for user in changes}
         for user, change in changes.items():
-            assert_works(clients[user])
+            assert_reads_and_writes(clients[user])
             cluster.run(f"ALTER ROLE {user} {change}")
-            assert refusal(gate, user, "one") == "28P01"
+            assert login_sqlstate(gate, user, "one") == "28P01"
         connect("changed", "two")
-        wait_for_checks(cluster, 2)
+        wait_for_role_checks(cluster, 2)
         for user, client in clients.items():
-            assert_works(client)
+            assert_reads_and_writes(client)
             close_backends(cluster, user)
-            assert_ends(client.send(wire.query(WRITE)), "28P01")
+            assert_session_ends(client.send(wire.query(WRITE)), "28P01")
 
 
 def test_a_password_that_only_servers_verify_is_verified_once_a_second(cluster):
-    create(cluster, "typed")
-    with started(cluster) as (gate, connect), ThreadPoolExecutor(8) as threads:
+    create_roles(cluster, "typed")
+    with proxy_and_connector(cluster) as (gate, connect), ThreadPoolExecutor(8) as threads:
         client = connect("typed")
         mark, began = cluster.primary.log.mark(), time.monotonic()
         time.sleep(1)
-        assert set(threads.map(lambda _: refusal(gate, "typed", "one"), range(80))) == {None}
+        assert set(threads.map(lambda _: login_sqlstate(gate, "typed", "one"), range(80))) == {None}
         logins = cluster.primary.log.since(mark).count("connection authorized: user=typed ")
         assert 1 <= logins <= time.monotonic() - began + 1
         cluster.run("ALTER ROLE typed PASSWORD 'two'")
         connect("typed", "two")
         time.sleep(1)
-        assert set(threads.map(lambda _: refusal(gate, "typed", "one"), range(8))) == {"28P01"}
+        assert set(threads.map(lambda _: login_sqlstate(gate, "typed", "one"), range(8))) == {"28P01"}
         close_backends(cluster, "typed")
-        assert_ends(client.send(wire.query(WRITE)), "28P01")
+        assert_session_ends(client.send(wire.query(WRITE)), "28P01")
 
 
 def test_logins_use_the_cache_while_auth_query_hangs_or_fails(cluster):
-    create(cluster, "patient")
+    create_roles(cluster, "patient")
     cluster.run("CREATE VIEW secrets AS SELECT rolname, rolpassword FROM pg_authid")
-    with started(cluster, auth_query="SELECT s.* FROM secrets s, (SELECT count(*) FROM t) n WHERE rolname = $1") \
+    with proxy_and_connector(cluster,
+                             auth_query="SELECT s.* FROM secrets s, (SELECT count(*) FROM t) n WHERE rolname = $1") \
             as (gate, connect), cluster.primary.session() as admin:
         connect("patient")
         for sql in ("BEGIN; LOCK t", "COMMIT; DROP VIEW secrets"):
             admin.run(sql)
             connect("patient")
-            assert refusal(gate, "patient", "two") == "28P01"
+            assert login_sqlstate(gate, "patient", "two") == "28P01"
 
 
 def lock_out_in_every_way(cluster, prefix: str, is_direct: bool, **settings) -> None:
@@ -188,9 +189,9 @@ def lock_out_in_every_way(cluster, prefix: str, is_direct: bool, **settings) -> 
     lockouts = {f"{prefix}{number}": sql for number, sql in enumerate((
         revoke + "DROP ROLE {0}", "ALTER ROLE {0} NOLOGIN", revoke, "ALTER ROLE {0} RENAME TO {0}_renamed",
         revoke + "DROP ROLE {0}; CREATE ROLE {0} LOGIN PASSWORD 'two';" + grant))}
-    create(cluster, *lockouts)
+    create_roles(cluster, *lockouts)
     cluster.run("".join(grant.format(user) for user in lockouts))
-    with started(cluster, memory_cache_enabled="on", **settings) as (gate, connect):
+    with proxy_and_connector(cluster, memory_cache_enabled="on", **settings) as (gate, connect):
         clients = []
         for user in lockouts:
             _, listener, reader = sessions = [connect(user, database="private") for _ in range(3)]
@@ -198,7 +199,7 @@ def lock_out_in_every_way(cluster, prefix: str, is_direct: bool, **settings) -> 
             assert reader.query("SELECT 1").one == reader.query("SELECT 1").one == "1"
             clients += sessions
         writer = connect(f"{prefix}1").send(wire.query("INSERT INTO t SELECT 2 FROM pg_sleep(600)"))
-        cluster.primary.wait_for_backends(SLEEPING)
+        cluster.primary.wait_for_backends(IN_PG_SLEEP)
         elsewhere, other = connect(f"{prefix}2"), connect("postgres", database="private")
         other.query("LISTEN orders")
         with (cluster.primary if is_direct else gate).session() as admin:
@@ -206,19 +207,19 @@ def lock_out_in_every_way(cluster, prefix: str, is_direct: bool, **settings) -> 
                 admin.run(sql.format(user))
         successor = connect(f"{prefix}4", "two", "private")
         for client in clients:
-            assert_ends(client, "57P01")
-        assert_ends(writer, "08007")
-        assert all(refusal(gate, user, "one", "private") for user in lockouts)
+            assert_session_ends(client, "57P01")
+        assert_session_ends(writer, "08007")
+        assert all(login_sqlstate(gate, user, "one", "private") for user in lockouts)
         gate.log.wait_for(f'Role "{prefix}1" is not permitted to log in')
-        assert_works(elsewhere)
+        assert_reads_and_writes(elsewhere)
         assert successor.query(PORT_QUERY).rows
-        # The shared listening connection, if there is one, was opened as the dropped role.
+        # LISTEN must still work, although pgtorii may have opened its shared LISTEN connection as the dropped role.
         other.query("LISTEN more")
-        harness.wait_until(lambda: not cluster.primary.count_backends(SLEEPING), "the statement is canceled")
+        harness.wait_until(lambda: not cluster.primary.count_backends(IN_PG_SLEEP), "the statement is canceled")
         cluster.primary.run("NOTIFY orders; NOTIFY more", dbname="private")
         assert other.read().kind == other.read().kind == "A"
         cluster.run(f"ALTER ROLE {prefix}1 LOGIN")
-        assert_works(connect(f"{prefix}1"))
+        assert_reads_and_writes(connect(f"{prefix}1"))
 
 
 def test_a_lockout_ends_sessions_in_transaction_pooling(cluster):
@@ -234,48 +235,49 @@ def test_a_lockout_ends_pass_through_sessions(cluster):
 
 
 def test_a_lockout_reaches_clients_without_a_session_or_a_server_login(cluster):
-    create(cluster, "brief", "mapped", "operator", "demoted", '"odd ""\\,{é}"')
+    create_roles(cluster, "brief", "mapped", "operator", "demoted", '"odd ""\\,{é}"')
     cluster.run("ALTER ROLE demoted SUPERUSER")
-    with started(cluster, "brief:TEXTone\nno_role:TEXTone\n", auth_query=AUTH_QUERY, admin_users="operator",
-                 database_alias_list="shop:postgres", server_user_list="shop:postgres",
-                 console_database="pgbouncer") as (gate, connect):
-        assert not refusal(gate, "brief", "one")
+    with proxy_and_connector(cluster, "brief:TEXTone\nno_role:TEXTone\n", auth_query=AUTH_QUERY, admin_users="operator",
+                             database_alias_list="shop:postgres", server_user_list="shop:postgres",
+                             console_database="pgbouncer") as (gate, connect):
+        assert not login_sqlstate(gate, "brief", "one")
         staying = [connect("no_role", database="shop"), connect('odd "\\,{é}'), demoted := connect("demoted")]
         ending = [connect("mapped", database="shop"), connect("operator", database="pgbouncer")]
-        assert_works(staying[0])
+        assert_reads_and_writes(staying[0])
         assert "INSERT" in str(demoted.query("SHOW POOL_QUERIES").rows)
-        wait_for_checks(cluster, 2)
+        wait_for_role_checks(cluster, 2)
         cluster.run("ALTER ROLE brief NOLOGIN; DROP ROLE mapped, operator; ALTER ROLE demoted NOSUPERUSER")
         for client in ending:
-            assert_ends(client, "57P01")
-        assert refusal(gate, "brief", "one") == "28000"
+            assert_session_ends(client, "57P01")
+        assert login_sqlstate(gate, "brief", "one") == "28000"
         assert "INSERT" not in str(demoted.query("SHOW POOL_QUERIES").rows)
         for client in staying:
-            assert_works(client)
+            assert_reads_and_writes(client)
 
 
 def test_checks_run_only_when_enabled_and_needed(cluster):
-    create(cluster, "typed_kept", "checker")
-    with started(cluster, role_check_period=0, auth_cache_expire=0, pool_mode="session", auth_user="checker",
-                 auth_password="TEXTone") as (gate, connect):
+    create_roles(cluster, "typed_kept", "checker")
+    with proxy_and_connector(cluster, role_check_period=0, auth_cache_expire=0, pool_mode="session",
+                             auth_user="checker", auth_password="TEXTone") as (gate, connect):
         client = connect("typed_kept")
-        assert_works(client)
+        assert_reads_and_writes(client)
         cluster.run("ALTER ROLE typed_kept NOLOGIN")
-        assert not cluster.primary.count_backends(f"{ROLE_CHECK} AND usename = 'checker'")
+        assert not cluster.primary.count_backends(f"{IS_ROLE_CHECK_BACKEND} AND usename = 'checker'")
         gate.reload(role_check_period=1, auth_password="TEXTwrong")
         gate.log.wait_for("could not check for locked-out users")
-        assert_works(client)
+        assert_reads_and_writes(client)
         gate.reload(auth_password="TEXTone")
-        assert_ends(client, "57P01")
-        harness.wait_until(lambda: not cluster.primary.count_backends(f"{ROLE_CHECK} OR usename = 'typed_kept'"),
-                           "the connections are closed")
+        assert_session_ends(client, "57P01")
+        harness.wait_until(
+            lambda: not cluster.primary.count_backends(f"{IS_ROLE_CHECK_BACKEND} OR usename = 'typed_kept'"),
+            "the connections are closed")
 
 
 def test_a_lagging_standby_does_not_hide_that_the_primary_is_full(cluster):
     cluster.standbys[0].pause_replay()
     try:
         cluster.primary.run("CREATE ROLE limited LOGIN PASSWORD 'one' CONNECTION LIMIT 0")
-        with started(cluster, auth_query=AUTH_QUERY, failover_hold_timeout=5) as (gate, _):
-            assert [refusal(gate, "limited", "one") for _ in range(3)] == ["53300"] * 3
+        with proxy_and_connector(cluster, auth_query=AUTH_QUERY, failover_hold_timeout=5) as (gate, _):
+            assert [login_sqlstate(gate, "limited", "one") for _ in range(3)] == ["53300"] * 3
     finally:
         cluster.standbys[0].run("SELECT pg_wal_replay_resume()")

@@ -108,11 +108,11 @@ def test_a_memcached_that_is_down_at_startup_is_logged(cluster):
 def test_check_warns_of_an_absent_memcached(cluster):
     memcached = Memcached()
 
-    def findings() -> list[str]:
+    def memcached_findings() -> list[str]:
         doctor = Doctor(*cluster.servers, memory_cache_enabled="on", **memcached.settings)
         assert ": 0 errors," in doctor.summary, doctor.lines
         return [line for line in doctor.lines if "memcached" in line]
 
-    absent = findings()
+    absent = memcached_findings()
     with memcached:
-        assert len(absent) > len(findings()), absent
+        assert len(absent) > len(memcached_findings()), absent

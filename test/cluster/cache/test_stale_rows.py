@@ -18,7 +18,7 @@ INSERT = "INSERT INTO entry VALUES (1)"
 
 # Writes under a search_path that no separate SET has changed ---------------------------------------------------------
 
-def write_under_a_path(stage: Stage, definitions: str, before: tuple, *writing) -> None:
+def check_write_under_search_path(stage: Stage, definitions: str, before: tuple, *writing) -> None:
     stage.define("CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v;" + definitions)
     reader = stage.client()
     for _ in range(2):  # for the second writer, pgtorii has already looked up the names
@@ -37,22 +37,22 @@ SEARCH_PATH_CASES = {
 
 
 def test_a_write_under_another_search_path_invalidates_results(cluster):
-    play(cluster, write_under_a_path, CACHED, SEARCH_PATH_CASES)
+    play(cluster, check_write_under_search_path, CACHED, SEARCH_PATH_CASES)
 
 
 def test_a_write_under_another_search_path_is_not_mistaken_for_the_default_table(cluster):
-    play(cluster, write_under_a_path, CACHED,
+    play(cluster, check_write_under_search_path, CACHED,
          variants={name: (COUNTER_TABLE + definitions, *rest) for name,
                    (definitions, *rest) in SEARCH_PATH_CASES.items()})
 
 
 def test_a_write_after_an_indirect_change_of_search_path_invalidates_results(cluster):
-    def unsynced(sql: str, *values: str) -> bytes:
+    def request_without_sync(sql: str, *values: str) -> bytes:
         return wire.parse(sql) + wire.bind(*values) + wire.execute()
 
     prepared = wire.close_statement("s") + wire.parse(UPDATE, "s") + wire.SYNC
-    play(cluster, write_under_a_path, CACHED, variants={
-        "in one pipeline": ("", (), unsynced(*SET_LOCAL_PATH) + unsynced(UPDATE) + wire.SYNC),
+    play(cluster, check_write_under_search_path, CACHED, variants={
+        "in one pipeline": ("", (), request_without_sync(*SET_LOCAL_PATH) + request_without_sync(UPDATE) + wire.SYNC),
         "prepared under the usual path": (COUNTER_TABLE, (prepared,), "BEGIN", SET_LOCAL_PATH,
                                           wire.bind(statement="s") + wire.execute() + wire.SYNC, "COMMIT"),
         "by PREPARE under the usual path": (COUNTER_TABLE, ("DEALLOCATE ALL", f"PREPARE p AS {UPDATE}"), "BEGIN",
@@ -74,13 +74,13 @@ def test_a_write_after_an_indirect_change_of_search_path_invalidates_results(clu
 
 
 def test_a_write_to_the_user_schema_of_another_role_invalidates_results(cluster):
-    def by_role(stage: Stage):
+    def write_as_other_role(stage: Stage):
         stage.define(COUNTER_TABLE + "CREATE SCHEMA seller; CREATE TABLE seller.t AS SELECT 1 AS v")
         for _ in range(2):
             check_freshness(stage, stage.client(), stage.client(), "SELECT v FROM seller.t",
                             ["BEGIN", ("SELECT set_config('role', $1, true)", "seller"), UPDATE, "COMMIT"])
 
-    play(cluster, by_role, CACHED)
+    play(cluster, write_as_other_role, CACHED)
 
 
 # Function calls that are not visible in the statement ----------------------------------------------------------------
@@ -95,7 +95,7 @@ def reading_function(head: str) -> str:
 
 BUMP_FUNCTION = writing_function("bump(int)")
 LOG_FUNCTION = writing_function("log(text)")
-VIEW = BUMP_FUNCTION + "CREATE VIEW w AS SELECT bump(1);"
+WRITING_VIEW = BUMP_FUNCTION + "CREATE VIEW w AS SELECT bump(1);"
 ONE_ROW_TABLE = "CREATE TABLE one AS SELECT 1 AS n;"
 TRIGGER_FUNCTION = ("CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS "
                     "'BEGIN PERFORM bump(1); RETURN NEW; END';")
@@ -120,21 +120,23 @@ def test_a_read_depends_on_what_its_hidden_functions_read(cluster):
 
 
 def test_an_immutable_function_that_reads_a_table_returns_no_stale_rows(cluster):
-    def immutable(signature: str, body: str) -> str:
+    def immutable_function(signature: str, body: str) -> str:
         return f"CREATE FUNCTION {signature} RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT {body}';"
 
-    inner = immutable("f()", "v FROM t")
-    of_row = ONE_ROW_TABLE + immutable("f(int)",
-                                       "v FROM t")  # PostgreSQL 18 keeps a call with constants in its caller's plan
+    inner = immutable_function("f()", "v FROM t")
+    # PostgreSQL 18 keeps a call with constants in its caller's plan
+    of_row = ONE_ROW_TABLE + immutable_function("f(int)", "v FROM t")
     play(cluster, read_is_fresh, DIRECT | CACHED, variants={
         "itself": (inner, "SELECT f()"),
         "in a view": (inner + "CREATE VIEW w AS SELECT f()", "SELECT * FROM w"),
-        "by another one": (of_row + immutable("g(int)", "f($1)"), "SELECT g(n) FROM one"),
-        "by two others": (of_row + immutable("g(int)", "f($1)") + immutable("h(int)", "g($1)"), "SELECT h(n) FROM one"),
-        "by a stable one": (reading_function("f(int)") + immutable("g()", "f(1)"), "SELECT g()"),
-        "as a computed column": (ONE_ROW_TABLE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
-        "behind a computed column": (of_row + immutable("total(one)", "f($1.n)"), "SELECT one.total FROM one"),
-        "behind an operator": (of_row + immutable("g(one)", "f($1.n)")
+        "by another one": (of_row + immutable_function("g(int)", "f($1)"), "SELECT g(n) FROM one"),
+        "by two others": (of_row + immutable_function("g(int)", "f($1)") + immutable_function("h(int)", "g($1)"),
+                          "SELECT h(n) FROM one"),
+        "by a stable one": (reading_function("f(int)") + immutable_function("g()", "f(1)"), "SELECT g()"),
+        "as a computed column": (ONE_ROW_TABLE + immutable_function("total(one)", "v FROM t"),
+                                 "SELECT one.total FROM one"),
+        "behind a computed column": (of_row + immutable_function("total(one)", "f($1.n)"), "SELECT one.total FROM one"),
+        "behind an operator": (of_row + immutable_function("g(one)", "f($1.n)")
                                + "CREATE OPERATOR + (FUNCTION = g, RIGHTARG = one)", "SELECT + one FROM one"),
     })
 
@@ -151,13 +153,13 @@ def test_a_writing_function_named_like_a_built_in_one_invalidates_results(cluste
 
 def test_a_view_that_writes_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, {
-        "in a SELECT": (VIEW, "SELECT * FROM w"),
-        "in a write of another table": (VIEW + ENTRY_TABLE, "INSERT INTO entry SELECT * FROM w"),
+        "in a SELECT": (WRITING_VIEW, "SELECT * FROM w"),
+        "in a write of another table": (WRITING_VIEW + ENTRY_TABLE, "INSERT INTO entry SELECT * FROM w"),
     }, variants={
-        "by the extended protocol": (VIEW, ("SELECT * FROM w",)),
-        "below another": (VIEW + "CREATE VIEW above AS SELECT * FROM w", "SELECT * FROM above"),
-        "in COPY": (VIEW, "COPY (SELECT * FROM w) TO STDOUT"),
-        "by a cursor": (VIEW, "BEGIN", "DECLARE c CURSOR FOR SELECT * FROM w", "FETCH c", "COMMIT"),
+        "by the extended protocol": (WRITING_VIEW, ("SELECT * FROM w",)),
+        "below another": (WRITING_VIEW + "CREATE VIEW above AS SELECT * FROM w", "SELECT * FROM above"),
+        "in COPY": (WRITING_VIEW, "COPY (SELECT * FROM w) TO STDOUT"),
+        "by a cursor": (WRITING_VIEW, "BEGIN", "DECLARE c CURSOR FOR SELECT * FROM w", "FETCH c", "COMMIT"),
     })
 
 
@@ -214,7 +216,7 @@ def test_causal_reads_wait_for_hidden_writes(cluster):
     play(cluster, run_case, modes, {
         "named like a built-in function": (LOG_FUNCTION, "SELECT log('x'::text)"),
     }, variants={
-        "a view": (VIEW, "SELECT * FROM w"),
+        "a view": (WRITING_VIEW, "SELECT * FROM w"),
         "a computed column": (ONE_ROW_TABLE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
     }, causal_reads_timeout=0)
 
@@ -240,16 +242,16 @@ def test_views_of_the_time_or_of_system_catalogs_are_not_cached(cluster):
 
 # Changes of the catalog ----------------------------------------------------------------------------------------------
 
-PARTITIONED = "CREATE TABLE p (id int, v int) PARTITION BY LIST (id); CREATE TABLE p0 PARTITION OF p DEFAULT;"
+PARTITIONED_TABLE = "CREATE TABLE p (id int, v int) PARTITION BY LIST (id); CREATE TABLE p0 PARTITION OF p DEFAULT;"
 TRIGGER = "CREATE TRIGGER fire AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION fire()"
 # Each entry has the initial schema, the DDL, a read, and a write that changes the read's result after the DDL.
-CHANGES = {
-    "a partition": (PARTITIONED, "DELETE FROM p; CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
+DDL_CASES = {
+    "a partition": (PARTITIONED_TABLE, "DELETE FROM p; CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
                     "SELECT count(*) FROM p1", "INSERT INTO p VALUES (1, 1)"),
     "a trigger": (COUNTER_TABLE + BUMP_FUNCTION + ENTRY_TABLE + TRIGGER_FUNCTION, TRIGGER, READ, INSERT),
     "a table whose name was asked for": ("", COUNTER_TABLE, READ, UPDATE),
 }
-RARER_CHANGES = {
+RARER_DDL_CASES = {
     "a parent": (COUNTER_TABLE + "CREATE TABLE child AS SELECT 1 AS v;", "ALTER TABLE child INHERIT t",
                  "SELECT sum(v) FROM t", "UPDATE child SET v = v + 1"),
     "a foreign key": ("CREATE TABLE boss (id int PRIMARY KEY); INSERT INTO boss VALUES (1);" + COUNTER_TABLE,
@@ -263,11 +265,11 @@ RARER_CHANGES = {
                                    writing_function("f()").replace("CREATE", "CREATE OR REPLACE"), READ,
                                    "SELECT f()"),
 }
-USUAL_CHANGES = {name: CHANGES[name] for name in ("a partition", "a trigger")}
+USUAL_DDL_CASES = {name: DDL_CASES[name] for name in ("a partition", "a trigger")}
 
 
-def catalog_changes(stage: Stage, definitions: str, ddl: str, read: str, write: str, by: str, more: str,
-                    *changing) -> None:
+def check_ddl_is_noticed(stage: Stage, definitions: str, ddl: str, read: str, write: str, by: str, more: str,
+                         *changing) -> None:
     """The function change() runs the DDL, after pgtorii has looked up the objects of the read and the write."""
     stage.define(f"{definitions} CREATE FUNCTION change() RETURNS int LANGUAGE plpgsql AS $ddl$ BEGIN "
                  f"EXECUTE $text$ {ddl} $text$; RETURN 1; END $ddl$; {more}")
@@ -279,12 +281,12 @@ def catalog_changes(stage: Stage, definitions: str, ddl: str, read: str, write: 
         stages.wait_for_catalog(writing)
     run(stage.direct() if by == "a server" else stage.client(gate), *(changing or [ddl]))
     if by == "a server":
-        def follows() -> bool:
+        def read_sees_write() -> bool:
             stage.warm_up(reading, read)
             run(writing, write)
             return outcome(reading, read) == stage.oracle(read)
 
-        harness.wait_until(follows, "a write invalidates the result", seconds=DETECTION_LIMIT)
+        harness.wait_until(read_sees_write, "a write invalidates the result", seconds=DETECTION_LIMIT)
     check_freshness(stage, reading, writing, read, [write])
 
 
@@ -294,7 +296,7 @@ def with_args(changes: dict, *args) -> dict:
 
 def test_ddl_in_a_function_is_noticed(cluster):
     args = ("the same pgtorii", "", "SELECT change()")
-    play(cluster, catalog_changes, CACHED, with_args(CHANGES, *args), variants=with_args(RARER_CHANGES, *args))
+    play(cluster, check_ddl_is_noticed, CACHED, with_args(DDL_CASES, *args), variants=with_args(RARER_DDL_CASES, *args))
 
 
 def test_ddl_in_procedures_views_and_triggers_is_noticed(cluster):
@@ -311,20 +313,20 @@ def test_ddl_in_procedures_views_and_triggers_is_noticed(cluster):
                                "FOR EACH ROW EXECUTE FUNCTION knock()", "BEGIN", insert, "COMMIT"),
         "a text that is not parsed": ("", f"SELECT change(), {TOO_DEEP}"),
     }
-    play(cluster, catalog_changes, CACHED,
-         variants={name: (*CHANGES["a trigger"], "the same pgtorii", *args) for name, args in cases.items()})
+    play(cluster, check_ddl_is_noticed, CACHED,
+         variants={name: (*DDL_CASES["a trigger"], "the same pgtorii", *args) for name, args in cases.items()})
 
 
 def test_ddl_through_another_pgtorii_is_noticed(cluster):
-    play(cluster, catalog_changes, CACHED, with_args(USUAL_CHANGES, "another pgtorii", ""), variants={
-        "a view of another table": (*RARER_CHANGES["a view of another table"], "another pgtorii", ""),
-        "a trigger, in a function": (*CHANGES["a trigger"], "another pgtorii", "", "SELECT change()"),
+    play(cluster, check_ddl_is_noticed, CACHED, with_args(USUAL_DDL_CASES, "another pgtorii", ""), variants={
+        "a view of another table": (*RARER_DDL_CASES["a view of another table"], "another pgtorii", ""),
+        "a trigger, in a function": (*DDL_CASES["a trigger"], "another pgtorii", "", "SELECT change()"),
     })
 
 
 def test_ddl_on_a_direct_connection_is_noticed_soon(cluster):
-    play(cluster, catalog_changes, CACHED, {"a trigger": (*CHANGES["a trigger"], "a server", "")},
-         variants={"a partition": (*CHANGES["a partition"], "a server", "")})
+    play(cluster, check_ddl_is_noticed, CACHED, {"a trigger": (*DDL_CASES["a trigger"], "a server", "")},
+         variants={"a partition": (*DDL_CASES["a partition"], "a server", "")})
 
 
 def test_results_are_invalidated_soon_after_ddl_on_a_direct_connection(cluster):

@@ -10,8 +10,8 @@ import wire
 from gate import Gate
 
 STANDBYS = 0
-HASH = "md5" + "a" * 32
-OLD_FILE = """\
+MD5_HASH = "md5" + "a" * 32
+OLD_PGPOOL_CONF = """\
 listen_addresses = 'localhost'
 port = 5433
 socket_dir = '/tmp'
@@ -29,7 +29,7 @@ wd_port = 9000
 """
 
 
-def call(*arguments, **options) -> subprocess.CompletedProcess:
+def run_pgtorii(*arguments, **options) -> subprocess.CompletedProcess:
     """Runs pgtorii and waits for it to exit."""
     return subprocess.run([str(Gate.program), *(str(each) for each in arguments)], stdin=subprocess.DEVNULL,
                           capture_output=True, text=True, timeout=harness.WAIT_LIMIT, **options)
@@ -46,9 +46,9 @@ def directory_with(**files) -> Path:
     return directory
 
 
-def check(directory: Path, **options) -> subprocess.CompletedProcess:
-    return call("--check-config", "-f", directory / "pgpool.conf", "-a", directory / "pool_hba.conf", "-F",
-                directory / "pcp.conf", "-k", directory / "key", **options)
+def run_check_config(directory: Path, **options) -> subprocess.CompletedProcess:
+    return run_pgtorii("--check-config", "-f", directory / "pgpool.conf", "-a", directory / "pool_hba.conf", "-F",
+                       directory / "pcp.conf", "-k", directory / "key", **options)
 
 
 def ignore_sigchld():
@@ -57,22 +57,22 @@ def ignore_sigchld():
 
 def test_check_config_reads_all_files_that_startup_reads():
     right = {"pgpool": "port = 5433\nenable_pool_hba = on\n", "pool_hba": "local all all trust\n",
-             "pool_passwd": f"bob:{HASH}\n", "pcp": "bob:" + "a" * 32 + "\n"}
-    good = check(directory_with(**right))
-    assert good.returncode == 0 and "0 errors, 1 warnings, 0 notices" in good.stdout, good  # no backend
+             "pool_passwd": f"bob:{MD5_HASH}\n", "pcp": "bob:" + "a" * 32 + "\n"}
+    good = run_check_config(directory_with(**right))
+    assert good.returncode == 0 and "0 errors, 1 warnings, 0 notices" in good.stdout, good  # warns of no backend
     for wrong, message in (({"pool_hba": "local all all trust\nlocal all all thrust\n"}, "pool_hba.conf:2: error: "),
                            ({"pool_hba": "local all all trust".encode("utf-16")},
                             "pool_hba.conf: error: the file is in UTF-16"),
                            ({"pool_passwd": "bob\n"}, "pool_passwd:1: warning: "),
                            ({"pool_passwd": "bob:AESabcd\n", "key": "\n"}, "key: error: "),
                            ({"pcp": "\nbob:secret\n"}, "pcp.conf:2: warning: ")):
-        checked = check(directory_with(**{**right, **wrong}))
+        checked = run_check_config(directory_with(**{**right, **wrong}))
         assert message in checked.stdout and checked.returncode == int("error" in message), checked
         assert "secret" not in checked.stdout, checked
 
 
 def test_check_config_reports_that_pool_hba_is_disabled():
-    result = check(directory_with(pgpool="port = 5433\n", pool_hba="local all all thrust\n"))
+    result = run_check_config(directory_with(pgpool="port = 5433\n", pool_hba="local all all thrust\n"))
     assert result.returncode == 0 and "pool_hba.conf: notice: enable_pool_hba is off" in result.stdout, result
 
 
@@ -83,38 +83,38 @@ def test_check_config_reports_an_inaccessible_directory():
     directory.chmod(0o755)
     (directory / "closed").chmod(0)
     unprivileged = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
-    result = call("--check-config", "-f", directory / "closed" / "pgpool.conf", cwd="/", **unprivileged)
+    result = run_pgtorii("--check-config", "-f", directory / "closed" / "pgpool.conf", cwd="/", **unprivileged)
     (directory / "closed").chmod(0o700)
     assert result.returncode == 1 and "Permission denied" in result.stdout and "1 errors" in result.stdout, result
 
 
 def test_an_old_file_is_accepted_and_can_be_upgraded():
-    directory = directory_with(pgpool=OLD_FILE)
-    old = check(directory)
+    directory = directory_with(pgpool=OLD_PGPOOL_CONF)
+    old = run_check_config(directory)
     assert old.returncode == 0 and "backend_clustering_mode = streaming_replication" in old.stdout, old
-    written = call("upgrade-config", directory / "pgpool.conf")
+    written = run_pgtorii("upgrade-config", directory / "pgpool.conf")
     assert written.returncode == 0, written
     assert "port = 5433\n" in written.stdout
     assert "backend_clustering_mode = streaming_replication  # was: master_slave_mode = on\n" in written.stdout
-    new = check(directory_with(pgpool=written.stdout))
+    new = run_check_config(directory_with(pgpool=written.stdout))
     assert new.returncode == 0 and "0 errors, 0 warnings" in new.stdout, new
 
 
 def test_upgrade_config_reports_files_that_it_cannot_convert():
     for text in ("replication_mode = on\n", "port = abc\n"):
-        result = call("upgrade-config", directory_with(pgpool=text) / "pgpool.conf")
+        result = run_pgtorii("upgrade-config", directory_with(pgpool=text) / "pgpool.conf")
         assert result.returncode == 1 and result.stdout == "" and "pgpool.conf:1: error: " in result.stderr, result
     # The shell empties the file like this for "upgrade-config pgpool.conf > pgpool.conf".
-    result = call("upgrade-config", directory_with(pgpool="") / "pgpool.conf")
+    result = run_pgtorii("upgrade-config", directory_with(pgpool="") / "pgpool.conf")
     assert result.returncode == 1 and "must be different files" in result.stderr, result
     for wrong in ([], ["/nonexistent/pgpool.conf"], ["a", "b"], ["--nothing"]):
-        result = call("upgrade-config", *wrong)
+        result = run_pgtorii("upgrade-config", *wrong)
         assert result.returncode == 1 and result.stdout == "" and result.stderr, result
-    result = call("upgrade-config", "--help")
+    result = run_pgtorii("upgrade-config", "--help")
     assert result.returncode == 0 and "upgrade-config OLD" in result.stdout, result
 
 
-def encrypted_key(directory: Path) -> None:
+def write_encrypted_key(directory: Path) -> None:
     """A certificate whose key has the passphrase "sesame"."""
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-days", "3",
                     "-subj", "/CN=localhost", "-passout", "pass:sesame", "-keyout", directory / "server.key",
@@ -125,19 +125,19 @@ def encrypted_key(directory: Path) -> None:
 def test_an_encrypted_key_needs_ssl_passphrase_command():
     text = "ssl = on\nssl_cert = 'server.crt'\nssl_key = 'server.key'\n"
     directory = directory_with(pgpool=text)
-    encrypted_key(directory)
-    locked = check(directory)
+    write_encrypted_key(directory)
+    locked = run_check_config(directory)
     assert locked.returncode == 1 and "is encrypted, and ssl_passphrase_command is not set" in locked.stdout, locked
     (directory / "pgpool.conf").write_text(text + "ssl_passphrase_command = 'echo sesame'\n")
     for options in ({}, {"preexec_fn": ignore_sigchld}):
-        opened = check(directory, **options)
+        opened = run_check_config(directory, **options)
         assert opened.returncode == 0, opened
 
 
 def test_a_failed_start_is_reported_although_sigchld_is_ignored():
     directory = directory_with(pgpool="port = abc\n")
     for options in ({}, {"preexec_fn": ignore_sigchld}):
-        assert call("-f", directory / "pgpool.conf", **options).returncode == 3
+        assert run_pgtorii("-f", directory / "pgpool.conf", **options).returncode == 3
 
 
 def test_an_unusable_key_prevents_startup_only_with_encrypted_passwords(cluster):
@@ -145,21 +145,21 @@ def test_an_unusable_key_prevents_startup_only_with_encrypted_passwords(cluster)
         gate.stop()
         (gate.directory / "key").write_text("")
         environment = {"PGPOOLKEYFILE": str(gate.directory / "key")}
-        result = call("-n", "-f", gate.conf, env=environment)
+        result = run_pgtorii("-n", "-f", gate.conf, env=environment)
         assert result.returncode == 3 and "FATAL" in result.stderr and "is empty" in result.stderr, result
         # Without encrypted passwords, the key is not needed.
-        gate.write_files({"pool_passwd": f"bob:{HASH}\n"})
+        gate.write_files({"pool_passwd": f"bob:{MD5_HASH}\n"})
         gate.start()
 
 
 def test_signals_that_the_parent_has_blocked_are_unblocked(cluster):
-    def block():
+    def block_stop_signals():
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM, signal.SIGINT})
 
     with Gate(cluster) as gate:
         gate.stop()
         with subprocess.Popen([Gate.program, "-n", "-f", gate.conf], stderr=subprocess.PIPE, text=True,
-                              preexec_fn=block) as blocked:
+                              preexec_fn=block_stop_signals) as blocked:
             for line in blocked.stderr:
                 if "successfully started" in line:
                     break

@@ -8,7 +8,7 @@ from gate import Gate
 from test_console import Console
 
 STANDBYS = 0
-SECRETS = "ann:TEXTa\nbob:TEXTb\napp:TEXTfor clients\nserver_user/app:TEXTfor servers\nadmin:TEXTsecret\n"
+POOL_PASSWD = "ann:TEXTa\nbob:TEXTb\napp:TEXTfor clients\nserver_user/app:TEXTfor servers\nadmin:TEXTsecret\n"
 WHOAMI = "SELECT current_user || '@' || current_database()"
 
 
@@ -20,7 +20,7 @@ def prepare(cluster):
     cluster.primary.write_hba("host all app,ann 127.0.0.1/32 scram-sha-256")
 
 
-def refusal(gate: Gate, **login) -> str:
+def login_error(gate: Gate, **login) -> str:
     try:
         gate.session(**login).close()
     except psycopg2.OperationalError as error:
@@ -34,13 +34,14 @@ def test_only_allowed_databases_are_served(cluster):
                   files={"pool_hba.conf": "host all all all trust\nhost replication all all trust\n"}) as gate:
             assert gate.one(WHOAMI, dbname="shop") == "postgres@shop"
             for name in ("hr", "postgres", "Shop", "shop ", "*"):
-                assert f"no such database: {name}" in refusal(gate, dbname=name)
+                assert f"no such database: {name}" in login_error(gate, dbname=name)
             for kind in ("true", "database"):
                 with wire.Wire(gate.port) as client:
                     answer = client.send(wire.start_up(user="postgres", database="hr", replication=kind)).answer()
                     assert answer.error["C"] == "3D000"
             gate.reload(allowed_database_list="", denied_database_list="shop")
-            assert gate.one(WHOAMI, dbname="hr") == "postgres@hr" and "no such database" in refusal(gate, dbname="shop")
+            assert gate.one(WHOAMI, dbname="hr") == "postgres@hr" \
+                and "no such database" in login_error(gate, dbname="shop")
 
 
 def test_an_alias_has_its_own_rules_and_pool_mode(cluster):
@@ -49,7 +50,7 @@ def test_an_alias_has_its_own_rules_and_pool_mode(cluster):
               enable_pool_hba="on", console_database="pgbouncer", admin_users="admin",
               files={"pool_hba.conf": hba}) as gate, gate.session(dbname="shop") as session:
         assert session.one(WHOAMI) == "postgres@shop_v2" and session.run("BEGIN") == "BEGIN"
-        assert 'database "shop_v2"' in refusal(gate, dbname="shop_v2")
+        assert 'database "shop_v2"' in login_error(gate, dbname="shop_v2")
         with gate.wire(database="brief") as brief:
             assert brief.query("BEGIN").status == "T" and brief.answer().error["C"] == "0A000"
         console = Console(gate)
@@ -62,12 +63,13 @@ def test_aliases_share_the_invalidation_of_cached_results(cluster):
     with Gate(cluster, database_alias_list="one:shop_v2, two:shop_v2", memory_cache_enabled="on") as gate:
         sessions = [gate.session(dbname=name) for name in ("one", "two", "shop_v2")]
 
-        def hits() -> int:
+        def cache_hits() -> int:
             return int(sessions[0].rows("SHOW POOL_CACHE")[0][0])
         for writer in sessions:
             for reader in sessions:
-                before = hits()
-                harness.wait_until(lambda r=reader, b=before: r.one("SELECT i FROM t") and hits() > b, "it is cached")
+                before = cache_hits()
+                harness.wait_until(lambda r=reader, b=before: r.one("SELECT i FROM t") and cache_hits() > b,
+                                   "it is cached")
             written = writer.one("UPDATE t SET i = i + 1 RETURNING i")
             assert [each.one("SELECT i FROM t") for each in sessions] == [written] * 3
 
@@ -76,7 +78,8 @@ def test_clients_of_a_server_user_authenticate_as_themselves(cluster):
     for method in ("", "scram-sha-256", "md5", "password"):
         with Gate(cluster, server_user_list="shop:app", pool_mode="transaction", num_init_children=1, worker_threads=1,
                   enable_pool_hba="on" if method else "off", log_disconnections="on", auth_delay=0,
-                  files={"pool_passwd": SECRETS, "pool_hba.conf": f"host all all all {method or 'trust'}\n"}) as gate:
+                  files={"pool_passwd": POOL_PASSWD,
+                         "pool_hba.conf": f"host all all all {method or 'trust'}\n"}) as gate:
             with gate.session(dbname="shop", user="ann", password="a") as ann, \
                     gate.session(dbname="shop", user="bob", password="b") as bob:
                 assert ann.one(WHOAMI) == bob.one(WHOAMI) == "app@shop"
@@ -87,10 +90,11 @@ def test_clients_of_a_server_user_authenticate_as_themselves(cluster):
             gate.log.wait_for("user=bob database=shop")
             assert gate.one(WHOAMI, dbname="shop", user="app", password="for clients") == "app@shop"
             assert gate.one(WHOAMI, dbname="hr", user="ann", password="a") == "ann@hr"
-            # The servers trust postgres, and would accept the second password.
+            # pgtorii must reject these itself: the servers trust postgres, and would accept "for servers".
             for user, password in (("ann", "b"), ("postgres", "any"), ("app", "for servers"),
                                    ("server_user/app", "for servers")):
-                assert "password authentication failed" in refusal(gate, dbname="shop", user=user, password=password)
+                assert "password authentication failed" in login_error(gate, dbname="shop", user=user,
+                                                                       password=password)
 
 
 def test_a_client_is_not_asked_for_the_password_of_its_server_user(cluster):
@@ -104,7 +108,7 @@ def test_a_client_is_not_asked_for_the_password_of_its_server_user(cluster):
 def test_the_console_rejects_a_password_that_it_cannot_verify(cluster):
     with Gate(cluster, console_database="pgbouncer", admin_users="admin", enable_pool_hba="on",
               files={"pool_hba.conf": "host all all all password\n"}) as gate:
-        assert "password authentication failed" in refusal(gate, dbname="pgbouncer", user="admin", password="any")
+        assert "password authentication failed" in login_error(gate, dbname="pgbouncer", user="admin", password="any")
 
 
 def test_servers_see_the_address_of_the_client(cluster):

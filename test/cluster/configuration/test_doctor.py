@@ -192,7 +192,7 @@ def test_control_characters_from_a_server_are_escaped(cluster):
     """A mock server rejects the login with a message that contains terminal escape sequences."""
     text = b"SFATAL\0VFATAL\0C28000\0M\x1b[2Jgone\x07\nnode 9: error: forged\0\0"
 
-    def answer(listener: socket.socket) -> None:
+    def reject_logins(listener: socket.socket) -> None:
         while True:
             try:
                 client, _ = listener.accept()
@@ -203,7 +203,7 @@ def test_control_characters_from_a_server_are_escaped(cluster):
                 client.sendall(b"E" + (len(text) + 4).to_bytes(4, "big") + text)
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=answer, args=(listener,), daemon=True).start()
+        threading.Thread(target=reject_logins, args=(listener,), daemon=True).start()
         doctor = Doctor(cluster.primary, backend_hostname1="127.0.0.1", backend_port1=listener.getsockname()[1])
         doctor.has_one("node 1 ", r"\x1b[2Jgone\x07\x0anode 9")
 

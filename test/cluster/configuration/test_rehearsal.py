@@ -1,11 +1,11 @@
-"""pgtorii check: the verdict on each failover candidate, and the time that it takes to detect a failure."""
+"""pgtorii check: whether each standby is ready for promotion, and the time that it takes to detect a failure."""
 
 import contextlib
 import re
 
 import harness
 from scenario import scenario, wait_for_sender
-from test_check_failover import setting
+from test_check_failover import temporary_setting
 from test_doctor import Doctor
 
 STANDBYS = 2
@@ -34,15 +34,15 @@ def prepare(cluster):
     harness.wait_until(lambda: cluster.primary.one(query) == 2, "both standbys stream as repl")
 
 
-def rehearse(cluster, **settings) -> tuple[list[str], str]:
-    """Returns the verdicts on nodes 1 and 2, and the findings."""
+def check_candidates(cluster, **settings) -> tuple[list[str], str]:
+    """Runs `pgtorii check`. Returns its ratings of nodes 1 and 2 (such as "ready"), and its errors and warnings."""
     doctor = Doctor(*cluster.servers, **{"auto_promote": "on", **settings})
     verdicts = [each.split("): ", 1)[1] for each in doctor.verdicts if each.startswith("failover to")]
     return verdicts, "\n".join(each for each in doctor.lines if ": notice: " not in each)
 
 
 @contextlib.contextmanager
-def rules(server: harness.Server, *lines: str):
+def temporary_hba(server: harness.Server, *lines: str):
     server.write_hba(*lines)
     try:
         yield
@@ -51,48 +51,49 @@ def rules(server: harness.Server, *lines: str):
 
 
 def test_a_healthy_cluster_is_ready_and_stays_unchanged(cluster):
-    def state() -> list:
+    def server_states() -> list:
         return [((each.directory / "postgresql.auto.conf").read_text(), sorted(each.directory.iterdir()),
                  each.one("SELECT (pg_conf_load_time(), pg_is_in_recovery(), count(*)) FROM pg_replication_slots"),
                  each.log.since().count("hidden")) for each in cluster.servers]
-    before = state()
-    assert rehearse(cluster, passwords="app:any\n") == (["ready", "ready"], "")
-    assert state() == before
+    before = server_states()
+    assert check_candidates(cluster, passwords="app:any\n") == (["ready", "ready"], "")
+    assert server_states() == before
 
 
 def test_check_reports_servers_that_could_not_stream_from_a_candidate(cluster):
-    def expect(cause: str) -> None:
-        verdicts, findings = rehearse(cluster)
+    def expect_node_1_at_risk(cause: str) -> None:
+        verdicts, findings = check_candidates(cluster)
         assert verdicts == ["at risk: node 0 cannot become its standby; node 2 will not follow", "ready"], verdicts
         assert re.findall(rf"(?m)^node (\d).*failover to node 1.*{cause}", findings) == ["0", "2"], findings
-    with rules(cluster.servers[1], CLIENT_HBA):
-        expect('pg_hba.conf of node 1 allows no replication connection of user "repl"')
+    with temporary_hba(cluster.servers[1], CLIENT_HBA):
+        expect_node_1_at_risk('pg_hba.conf of node 1 allows no replication connection of user "repl"')
     try:
         write_passwords(cluster, "right", "", "right")
-        expect(f'no password for user "repl" at 127.0.0.1:{cluster.servers[1].port}.*password file')
+        expect_node_1_at_risk(f'no password for user "repl" at 127.0.0.1:{cluster.servers[1].port}.*password file')
         write_passwords(cluster, "right", "wrong", "right")
-        expect("its password .* is wrong")
+        expect_node_1_at_risk("its password .* is wrong")
     finally:
         write_passwords(cluster, "right", "right", "right")
 
 
 def test_check_reports_logins_that_only_a_candidate_rejects(cluster):
-    with rules(cluster.servers[2], REPLICATION_HBA):
-        verdicts, findings = rehearse(cluster, passwords="app:any\n")
+    with temporary_hba(cluster.servers[2], REPLICATION_HBA):
+        verdicts, findings = check_candidates(cluster, passwords="app:any\n")
         assert verdicts == ["ready", 'at risk: clients cannot log in as "app"'] and "no pg_hba.conf entry" in findings
-        assert rehearse(cluster)[0][1].startswith("no problem found; not verified: client logins")
-        verdicts, _ = rehearse(cluster, auth_user="monitor", auth_query="SELECT $1, NULL")
+        assert check_candidates(cluster)[0][1].startswith("no problem found; not verified: client logins")
+        verdicts, _ = check_candidates(cluster, auth_user="monitor", auth_query="SELECT $1, NULL")
         assert verdicts[1].startswith('at risk: user "monitor" cannot log in there'), verdicts
-        assert rehearse(cluster, sr_check_user="monitor")[0] == [
+        assert check_candidates(cluster, sr_check_user="monitor")[0] == [
             "will fail: sr_check_user is not a superuser", "will fail: sr_check_user cannot connect to it"]
 
 
 def test_verdicts_reflect_scripts_priorities_and_other_findings(cluster):
-    verdicts, _ = rehearse(cluster, auto_promote="off", failover_command="/bin/true", backend_failover_priority2=0)
+    verdicts, _ = check_candidates(cluster, auto_promote="off", failover_command="/bin/true",
+                                   backend_failover_priority2=0)
     assert verdicts[0].startswith("no problem found; not verified: failover_command, replication from it"), verdicts
     assert verdicts[1] == "not a candidate: its priority is 0"
-    with setting(cluster.servers[1:2], "synchronous_standby_names", "absent"):
-        verdicts, findings = rehearse(cluster)
+    with temporary_setting(cluster.servers[1:2], "synchronous_standby_names", "absent"):
+        verdicts, findings = check_candidates(cluster)
         assert verdicts[0].startswith("at risk: see above for node 1") and verdicts[1] == "ready", verdicts
         assert "commits will wait" in findings
 
@@ -107,7 +108,7 @@ def test_check_reports_unsuitable_settings_of_a_candidate():
         standby.stop()
         standby.start()
         wait_for_sender(standby, primary.port)
-        verdicts, findings = rehearse(cluster)
+        verdicts, findings = check_candidates(cluster)
         assert verdicts == [
             "at risk: writes will fail; node 0 cannot become its standby; it will lack replication slots"], verdicts
         assert "max_connections = 100 is lower than 120 on node 1" in findings

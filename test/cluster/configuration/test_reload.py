@@ -11,9 +11,9 @@ from certificates import Authority
 from gate import Gate
 from scenario import PCP_DONE, PORT_QUERY, AdminGate, prepared
 from test_console import CONSOLE_SETTINGS, Console
-from test_demotion import slots
-from test_switchover import give_slot
-from test_synchronous_mode import until_listed
+from test_demotion import slot_names
+from test_switchover import stream_through_slot
+from test_synchronous_mode import wait_for_sync_standbys
 from test_watchdog_members import by_tls
 from test_witness import Duo, ask
 from web import Web
@@ -44,7 +44,7 @@ def reload(gate: Gate, code: int = 0, **changes) -> str:
     return done.stderr
 
 
-def admits(gate: Gate, database: str) -> bool:
+def accepts_login(gate: Gate, database: str) -> bool:
     with wire.Wire(gate.port) as client:
         return client.prove("", user="postgres", database=database).kinds.endswith("Z")
 
@@ -72,10 +72,10 @@ def test_an_error_in_any_file_changes_nothing_and_reaches_every_caller(cluster):
             answer = Web(gate).post("/api/reload")
             assert (answer.status, answer.json["status"]) == (409, "rejected") and cause in answer.json["reasons"][0]
             gate.log.wait_for("reload result: rejected", mark)
-            assert gate.one("PGPOOL SHOW client_idle_limit") != "777s" and not admits(gate, "template1")
+            assert gate.one("PGPOOL SHOW client_idle_limit") != "777s" and not accepts_login(gate, "template1")
         gate.write_files(good)
         assert Web(gate).post("/api/reload").json["status"] == "applied"
-        assert gate.one("PGPOOL SHOW client_idle_limit") == "777s" and admits(gate, "template1")
+        assert gate.one("PGPOOL SHOW client_idle_limit") == "777s" and accepts_login(gate, "template1")
 
         pending = 'parameter "worker_threads" cannot be changed without restarting the server'
         assert pending in reload(gate, worker_threads=13, client_idle_limit=778)
@@ -91,9 +91,9 @@ def test_only_an_explicit_setting_loosens_access(cluster):
             assert "old_typo" in reload(gate)
             assert f'unknown parameter "x{name}"' in reload(gate, 3, **{name: None, f"x{name}": value})
             assert f"write {name} = {default}." in reload(gate, 3, **{f"x{name}": None})
-            assert not admits(gate, "template1")
+            assert not accepts_login(gate, "template1")
             reload(gate, **{name: default.strip("'")})
-            assert admits(gate, "template1")
+            assert accepts_login(gate, "template1")
             reload(gate, **{name: None})
 
 
@@ -156,10 +156,10 @@ def test_removing_a_node_waits_a_limited_time_for_transactions(cluster):
             session.run("BEGIN READ ONLY")
             assert session.one(PORT_QUERY) == cluster.servers[2].port
 
-        def finish():
+        def commit_during_removal():
             harness.wait_until(lambda: gate.one(PORT_QUERY) == cluster.primary.port, "new sessions avoid the node")
             assert brief.one(PORT_QUERY) == cluster.servers[2].port and brief.run("COMMIT") == "COMMIT"
-        harness.run_in_parallel(lambda: reload(gate, **backend(2, None)), finish)
+        harness.run_in_parallel(lambda: reload(gate, **backend(2, None)), commit_during_removal)
         assert brief.one(PORT_QUERY) == endless.one(PORT_QUERY) == cluster.primary.port
 
 
@@ -167,26 +167,26 @@ def test_a_removed_node_leaves_nothing_behind():
     with prepared(harness.Cluster(2)) as cluster:
         primary, first, second = cluster.servers
         for standby in cluster.standbys:
-            give_slot(standby, primary)
+            stream_through_slot(standby, primary)
         with AdminGate(cluster, synchronous_mode="on") as gate:
-            until_listed(gate, primary, first, second)
-            gate.until(lambda: second.name in slots(first), "the slot is copied")
+            wait_for_sync_standbys(gate, primary, first, second)
+            gate.until(lambda: second.name in slot_names(first), "the slot is copied")
             reload(gate, **backend(2, None))
-            until_listed(gate, primary, first)
-            gate.until(lambda: second.name not in slots(first), "the copy is dropped")
+            wait_for_sync_standbys(gate, primary, first)
+            gate.until(lambda: second.name not in slot_names(first), "the copy is dropped")
 
             reload(gate, **backend(3, second))
             assert gate.ask("D", 1) == PCP_DONE
             first.stop()
             reload(gate, **backend(1, None))
-            until_listed(gate, primary, second)
+            wait_for_sync_standbys(gate, primary, second)
             gate.until(lambda: (gate.directory / "pgpool_status").read_text() == "up\nunused\nunused\nup\n", "stored")
             first.start()
             reload(gate, **backend(1, first))
-            until_listed(gate, primary, first, second)
+            wait_for_sync_standbys(gate, primary, first, second)
 
             reload(gate, **backend(3, None))
-            until_listed(gate, primary, first)
+            wait_for_sync_standbys(gate, primary, first)
             primary.stop()
             gate.until_primary(1)
             reload(gate, **backend(0, None))
@@ -202,11 +202,12 @@ def test_passwords_are_rotated_under_load():
         for server in cluster.servers:
             server.write_hba("host all keeper,listed,queried 127.0.0.1/32 md5")
 
-        def files(password: str) -> dict:
+        def password_files(password: str) -> dict:
             return {"pool_passwd": f"keeper:TEXT{password}\nlisted:TEXT{password}\n",
                     "pcp.conf": f"{pcp.CONF}other:{pcp.digest(password)}\n",
                     "pool_hba.conf": "host all postgres all trust\nhost all all all md5\n"}
-        with AdminGate(cluster, files=files("old"), enable_pool_hba="on", sr_check_user="keeper", auth_user="keeper",
+        with AdminGate(cluster, files=password_files("old"), enable_pool_hba="on", sr_check_user="keeper",
+                       auth_user="keeper",
                        health_check_user="keeper", rest_act_token="old", rest_read_token="revoked", auth_delay=0,
                        auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1") as gate:
             with ledger.Load(gate.port, 2) as load:
@@ -215,7 +216,7 @@ def test_passwords_are_rotated_under_load():
                 gate.log.wait_for('password authentication failed for user "keeper"')
                 load.wait_for_writes()
                 assert gate.one("SELECT 1", user="queried", password="same") == 1
-                gate.write_files(files("new"))
+                gate.write_files(password_files("new"))
                 reload(gate, rest_act_token="new", rest_read_token=None, num_init_children=8)
                 cluster.run("ALTER ROLE listed PASSWORD 'new'")
                 for user, password in (("queried", "same"), ("listed", "new")):

@@ -17,7 +17,7 @@ from test_witness import Duo
 from web import Web
 
 STANDBYS = 1
-RELOADED = "reloaded changed files: "
+RELOAD_MESSAGE = "reloaded changed files: "
 HBA = "host all postgres all trust\nhost all all all scram-sha-256\n"
 
 
@@ -37,46 +37,46 @@ def expect_log(gate: Gate, *patterns: str):
         gate.log.wait_for(pattern, mark, alive=gate.process)
 
 
-def logs_in(gate: Gate, **parameters) -> bool:
+def can_log_in(gate: Gate, **parameters) -> bool:
     try:
         return gate.one("SELECT 1", user="ann", **parameters) == 1
     except psycopg2.OperationalError:
         return False
 
 
-def output_of(*arguments) -> str:
+def pgtorii_output(*arguments) -> str:
     return subprocess.run([Gate.program, *arguments], capture_output=True, text=True, timeout=harness.WAIT_LIMIT).stdout
 
 
-def encrypt(key: Path) -> None:
+def encrypt_key(key: Path) -> None:
     key.write_bytes(subprocess.check_output(["openssl", "pkey", "-in", key, "-aes128", "-passout", "pass:word"]))
 
 
 def test_a_change_during_the_start_is_not_missed(cluster):
-    """ssl_passphrase_command runs after pool_passwd has been read."""
+    """ssl_passphrase_command makes the change, because it runs at startup after pool_passwd has been read."""
     cert, path = cluster.authority.issue("own"), harness.make_directory() / "pool_passwd"
-    encrypt(cert.key)
+    encrypt_key(cert.key)
     with Gate(cluster, secret_check_period=1, ssl="on", ssl_cert=cert.certificate, ssl_key=cert.key, pool_passwd=path,
               ssl_passphrase_command=f"echo ann:TEXTa >{path}; echo word", enable_pool_hba="on",
               files={"pool_hba.conf": HBA}) as gate:
-        gate.log.wait_for(RELOADED)
-        assert logs_in(gate, password="a")
+        gate.log.wait_for(RELOAD_MESSAGE)
+        assert can_log_in(gate, password="a")
 
 
 def test_a_certificate_waits_for_its_key_without_delaying_passwords(cluster):
     first, second = cluster.authority.issue("first"), cluster.authority.issue("second")
     old, new = first.certificate.read_text(), second.certificate.read_text()
     runs = harness.make_directory() / "runs"
-    encrypt(first.key)
+    encrypt_key(first.key)
     with Gate(cluster, secret_check_period=1, ssl="on", rest_ssl="on", ssl_cert=first.certificate, ssl_key=first.key,
               ssl_passphrase_command=f"echo >>{runs}; echo word") as gate, gate.session(sslmode="require") as client:
         with expect_log(gate, "problem secret_rejected: changed TLS files"):
             second.certificate.rename(first.certificate)
-        with expect_log(gate, RELOADED + ".*pool_passwd"):
+        with expect_log(gate, RELOAD_MESSAGE + ".*pool_passwd"):
             gate.write_files({"pool_passwd": "ann:TEXTa\n"})
         assert served_certificate(gate.port) == old
         assert runs.read_text() == "\n\n", "at the start, and for the changed certificate"
-        with expect_log(gate, RELOADED + ".*first.crt", "secret_rejected .* is resolved"):
+        with expect_log(gate, RELOAD_MESSAGE + ".*first.crt", "secret_rejected .* is resolved"):
             second.key.rename(first.key)
         assert served_certificate(gate.port) == ssl.get_server_certificate(("127.0.0.1", gate.rest_port)) == new
         assert client.one("SELECT 1") == 1
@@ -91,10 +91,10 @@ def test_a_revocation_takes_effect_once_a_reload_has_enabled_the_checks(cluster)
     with Gate(cluster, ssl="on", ssl_cert=cert.certificate, ssl_key=cert.key, ssl_ca_cert=authority.root,
               ssl_crl_file=authority.revocations) as gate:
         gate.reload(secret_check_period=1)
-        assert logs_in(gate, **client)
-        with expect_log(gate, RELOADED + ".*root.crl"):
+        assert can_log_in(gate, **client)
+        with expect_log(gate, RELOAD_MESSAGE + ".*root.crl"):
             authority.revoke(ann)
-        assert not logs_in(gate, **client)
+        assert not can_log_in(gate, **client)
 
 
 def test_server_connections_follow_the_ca_and_the_client_certificate():
@@ -108,10 +108,10 @@ def test_server_connections_follow_the_ca_and_the_client_certificate():
         with Gate(cluster, waits=False, secret_check_period=1, backend_ssl_mode="verify-ca",
                   backend_ssl_cert=cert.certificate, backend_ssl_key=cert.key, connection_cache="off",
                   backend_ssl_ca_cert=other.root, backend_flag0="DISALLOW_TO_FAILOVER") as gate:
-            with expect_log(gate, RELOADED, "primary node is 0"):
+            with expect_log(gate, RELOAD_MESSAGE, "primary node is 0"):
                 shutil.copyfile(authority.root, other.root)
             assert "CN=first" in gate.one(subject)
-            with expect_log(gate, RELOADED + ".*own.crt"):
+            with expect_log(gate, RELOAD_MESSAGE + ".*own.crt"):
                 authority.issue("second", file="own")
             assert "CN=second" in gate.one(subject)
 
@@ -123,39 +123,40 @@ def test_a_password_change_does_not_apply_edits_of_other_files(cluster):
         path = gate.directory / "pool_passwd"
         before = path.stat()
         gate.write_conf(client_idle_limit=777, rest_act_token="staged")
-        with expect_log(gate, RELOADED + ".*pool_passwd", RELOADED + ".*tokens", "primary node is 0"):
+        with expect_log(gate, RELOAD_MESSAGE + ".*pool_passwd", RELOAD_MESSAGE + ".*tokens", "primary node is 0"):
             gate.write_files({"pool_hba.conf": "host all all all reject\n", "tokens": "rest_read_token = b\n",
                               "pool_passwd": "ann:TEXTb\nchecker:TEXTright\n"})
             os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))  # the inode and the size are the same, too
-        assert logs_in(gate, password="b") and not logs_in(gate, password="a")
+        assert can_log_in(gate, password="b") and not can_log_in(gate, password="a")
         assert gate.one("PGPOOL SHOW client_idle_limit") == "0"
         for token, status in (("b", 200), ("a", 401), ("staged", 401)):
             assert Web(gate, f"Bearer {token}").get("/api/problems").status == status
 
         with expect_log(gate, "(?s)secret_rejected.*tokens"):
             gate.write_files({"tokens": "rest_read_token = c\nenable_pool_hba = off\n"})
-        assert "not allowed in a file of include_secrets" in output_of("--check-config", "-f", gate.conf)
+        assert "not allowed in a file of include_secrets" in pgtorii_output("--check-config", "-f", gate.conf)
 
 
 def test_incomplete_password_files_leave_the_old_passwords(cluster):
-    old, new = (f"ann:{output_of('passwd', '-u', 'ann', '-K', word, word).split()[-1]}\n" for word in ("old", "new"))
+    old, new = (f"ann:{pgtorii_output('passwd', '-u', 'ann', '-K', word, word).split()[-1]}\n"
+                for word in ("old", "new"))
     with Gate(cluster, secret_check_period=1, enable_pool_hba="on", rest_read_token="t",
               files={"pool_hba.conf": HBA, "pool_passwd": old, "key": "old\n"}) as gate:
         rest = Web(gate, "Bearer t")
 
-        def is_rejected(reason: str) -> None:
+        def expect_rejected_change(reason: str) -> None:
             harness.wait_until(lambda: reason in rest.get("/api/problems").text, f"a problem says {reason}")
-            assert logs_in(gate, password="old")
+            assert can_log_in(gate, password="old")
 
         (gate.directory / "pool_passwd").unlink()
-        is_rejected("No such file")
+        expect_rejected_change("No such file")
         for text, reason in (("", "is empty"), ("ann:AE", "truncated"), (new, "could not decrypt")):
             gate.write_files({"pool_passwd": text})
-            is_rejected(reason)
-        assert "changed password files were rejected" in output_of("check", "-f", gate.conf, *gate.arguments)
-        with expect_log(gate, RELOADED, "secret_rejected .* is resolved"):
+            expect_rejected_change(reason)
+        assert "changed password files were rejected" in pgtorii_output("check", "-f", gate.conf, *gate.arguments)
+        with expect_log(gate, RELOAD_MESSAGE, "secret_rejected .* is resolved"):
             gate.write_files({"key": "new\n"})
-        assert logs_in(gate, password="new")
+        assert can_log_in(gate, password="new")
         assert gate.log.since().count("problem secret_rejected:") == 1
 
 
@@ -163,7 +164,7 @@ def test_a_refresh_command_may_issue_a_new_secret_at_each_run(cluster):
     path = harness.make_directory() / "pool_passwd"
     with Gate(cluster, secret_check_period=1, pool_passwd=path,
               secret_refresh_command=f"echo ann:TEXT$$ >{path}") as gate:
-        harness.wait_until(lambda: gate.log.since().count(RELOADED) >= 2, "two secrets have taken effect")
+        harness.wait_until(lambda: gate.log.since().count(RELOAD_MESSAGE) >= 2, "two secrets have taken effect")
 
 
 def test_a_failing_refresh_command_rejects_a_reload_unless_that_corrects_it(cluster):
@@ -175,7 +176,7 @@ def test_a_failing_refresh_command_rejects_a_reload_unless_that_corrects_it(clus
         assert done.returncode == 3 and "secret_refresh_command failed: exit code 7: sealed" in done.stderr, done
         assert gate.one("PGPOOL SHOW client_idle_limit") == "0"
         gate.reload(secret_refresh_command=f"echo ann:TEXTa >{gate.directory}/pool_passwd")
-        assert gate.log.since().count("reload result: applied") == 1 and logs_in(gate, password="a")
+        assert gate.log.since().count("reload result: applied") == 1 and can_log_in(gate, password="a")
 
 
 def test_a_hanging_refresh_command_blocks_neither_the_rest_api_nor_shutdown(cluster):
@@ -191,7 +192,7 @@ def test_a_witness_joins_with_its_renewed_certificate(cluster):
     expired = cluster.authority.issue("witness", "IP:127.0.0.1", expired=True)
     own = tuple({"ssl_cert": each.certificate, "ssl_key": each.key} for each in (good, good, expired))
     with Duo(cluster, secret_check_period=1, wd_ssl="on", ssl_ca_cert=cluster.authority.root, own=own) as duo:
-        with expect_log(duo.witness, RELOADED):
+        with expect_log(duo.witness, RELOAD_MESSAGE):
             cluster.authority.issue("witness", "IP:127.0.0.1")
         duo.wait_for_leader()
 

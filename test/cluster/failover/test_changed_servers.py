@@ -11,7 +11,7 @@ from test_watchdog_record import OperatedTrio
 LSN_QUERY = "SELECT (pg_current_wal_lsn() - '0/0')::bigint"
 
 
-def configure(gate, *servers: harness.Server, hostname: str = "127.0.0.1") -> None:
+def configure_backends(gate, *servers: harness.Server, hostname: str = "127.0.0.1") -> None:
     """Writes these servers to pgpool.conf as the backends, in this order."""
     for node, (_, server) in enumerate(itertools.zip_longest(gate.cluster.servers, servers)):
         values = (hostname, server.port, server.name, 1) if server else (None,) * 4
@@ -19,11 +19,11 @@ def configure(gate, *servers: harness.Server, hostname: str = "127.0.0.1") -> No
         gate.write_conf(**dict(zip(names, values, strict=True)))
 
 
-def until_recorded(gate, position: int) -> None:
-    """Waits until pgtorii_ha records that a standby has replayed up to this LSN."""
-    def replicated() -> int:
+def wait_for_recorded_lsn(gate, position: int) -> None:
+    """Waits until the state file pgtorii_ha records that a standby has replayed up to this LSN."""
+    def recorded_lsn() -> int:
         return int([0, *re.findall(r'"replicated":(\d+)', (gate.directory / "pgtorii_ha").read_text())][-1])
-    gate.until(lambda: replicated() >= position, "the position is recorded")
+    gate.until(lambda: recorded_lsn() >= position, "the position is recorded")
 
 
 def back_up(server: harness.Server) -> None:
@@ -44,7 +44,7 @@ def test_the_synchronous_standby_is_known_after_the_backends_are_reordered():
         gate.crash()
         kill(*servers)
         servers[2].start()
-        configure(gate, servers[0], servers[2], servers[1])
+        configure_backends(gate, servers[0], servers[2], servers[1])
         gate.restart()
         gate.until_blocked("synchronous standbys")
         assert is_standby(servers[2])
@@ -63,7 +63,7 @@ def test_the_former_primary_does_not_take_over_after_a_backend_is_removed():
             gate.write(10)
             gate.crash()
             kill(servers[2])
-            configure(gate, *(servers[node] for node in kept))
+            configure_backends(gate, *(servers[node] for node in kept))
             servers[0].start()
             gate.restart("-D")
             gate.until_blocked(reason)
@@ -83,7 +83,7 @@ def test_a_watchdog_detaches_no_other_server_in_place_of_one_that_is_removed():
             for servers in ((removed, primary, other), (primary, other)):
                 for gate in trio.gates:
                     gate.crash()
-                    configure(gate, *servers, hostname="db.moves")
+                    configure_backends(gate, *servers, hostname="db.moves")
                 for gate in trio.gates:
                     gate.restart("empty" if removed in servers else "")
                 leader = trio.wait_for_leader()
@@ -107,7 +107,7 @@ def test_a_standby_that_was_promoted_for_a_drill_is_no_candidate():
         drilled.port = port
         (drilled.directory / "standby.signal").touch()
         gate.write()
-        until_recorded(gate, servers[0].one(LSN_QUERY))
+        wait_for_recorded_lsn(gate, servers[0].one(LSN_QUERY))
         kill(servers[0])
         gate.write(9)
         gate.reload(failover_synchronous_guard="auto")
@@ -116,7 +116,7 @@ def test_a_standby_that_was_promoted_for_a_drill_is_no_candidate():
         gate.until_probed(drilled, 12)
         assert gate.is_down(3)
         kill(second)
-        # Under its name, the other standby may have confirmed commits: an administrator decides.
+        # The drilled standby matches ANY 1 (*) and may have confirmed commits, so an administrator must decide.
         assert f"pcp_promote_node -n {servers.index(third)}" in gate.until_blocked("synchronous standbys")["hint"]
         assert is_standby(drilled)
         drilled.stop()
@@ -128,7 +128,7 @@ def test_a_restored_primary_that_boots_first_is_noticed():
         back_up(servers[0])
         wait_for_sender(servers[1], servers[0].port)
         gate.write(100)
-        until_recorded(gate, servers[0].one(LSN_QUERY))
+        wait_for_recorded_lsn(gate, servers[0].one(LSN_QUERY))
         gate.crash()
         kill(*servers)
         restore(servers[0])
@@ -140,7 +140,7 @@ def test_a_restored_primary_that_boots_first_is_noticed():
 
 
 def test_a_standby_that_returns_ahead_of_the_primary_gets_no_reads():
-    """The primary was restored to a position that no probe contradicts."""
+    """The primary is restored from a backup. pgtorii has never seen a later LSN, so it accepts that primary."""
     with scenario(1) as (servers, gate):
         gate.crash()
         back_up(servers[0])
@@ -160,7 +160,7 @@ def test_a_restored_synchronous_standby_is_not_promoted():
     with scenario(1, synchronous="standby1") as (servers, gate):
         back_up(servers[1])
         gate.write(100)
-        until_recorded(gate, servers[0].one(LSN_QUERY))
+        wait_for_recorded_lsn(gate, servers[0].one(LSN_QUERY))
         kill(servers[1], servers[0])
         restore(servers[1])
         gate.until_blocked("lacks WAL that synchronous standbys have confirmed")

@@ -8,7 +8,7 @@ import harness
 import pcp
 import wire
 from gate import Gate
-from test_promotion import FAST_FAILOVER, primary_of, promote
+from test_promotion import FAST_FAILOVER, primary_node_id, promote
 
 PROMOTE_COMMAND = "test %d != %P || psql -qAt -h %H -p %r -U postgres -d postgres -c 'SELECT pg_promote()'"
 ECHO_ARGUMENTS = "echo '{}: %d %h %p %D|%m %H %r %R|%M %P %N %S'"
@@ -16,7 +16,7 @@ PCP_FILES = {"pcp.conf": pcp.CONF}
 
 
 @contextlib.contextmanager
-def cluster_and_gate(standbys: int = 2, **settings):
+def cluster_and_proxy(standbys: int = 2, **settings):
     with harness.Cluster(standbys) as cluster:
         cluster.run("CREATE TABLE t (i int)")
         directories = {f"backend_data_directory{number}": server.directory
@@ -27,9 +27,9 @@ def cluster_and_gate(standbys: int = 2, **settings):
 
 
 def test_scripts_receive_the_nodes_as_arguments():
-    with cluster_and_gate(failover_command=f"{ECHO_ARGUMENTS.format('lost')}; {PROMOTE_COMMAND}",
-                          failback_command=ECHO_ARGUMENTS.format("back"),
-                          follow_primary_command=ECHO_ARGUMENTS.format("follow")) as (cluster, gate):
+    with cluster_and_proxy(failover_command=f"{ECHO_ARGUMENTS.format('lost')}; {PROMOTE_COMMAND}",
+                           failback_command=ECHO_ARGUMENTS.format("back"),
+                           follow_primary_command=ECHO_ARGUMENTS.format("follow")) as (cluster, gate):
         nodes = [f"{number} 127.0.0.1 {server.port} {server.directory}"
                  for number, server in enumerate(cluster.servers)]
         old = f"0 0 127.0.0.1 {cluster.primary.port}"
@@ -43,7 +43,7 @@ def test_scripts_receive_the_nodes_as_arguments():
         gate.log.wait_for(f"lost: {nodes[0]}\\|{nodes[1]}\\|{old}", alive=gate.process)
         for number in (0, 2):
             gate.log.wait_for(f"follow: {nodes[number]}\\|{nodes[1]}\\|", alive=gate.process)
-        assert primary_of(gate) == 1
+        assert primary_node_id(gate) == 1
         with gate.session() as conn:
             conn.run("INSERT INTO t VALUES (1)")
             kinds = [row[1] for row in conn.rows("SHOW POOL_FAILOVERS")]
@@ -51,10 +51,10 @@ def test_scripts_receive_the_nodes_as_arguments():
 
 
 def test_a_script_that_promotes_no_standby_is_logged():
-    """This holds for any exit status. A manual promotion then releases the waiting clients."""
+    """The script's exit status does not matter. A manual promotion then releases the waiting clients."""
     for command, expected in (("true", "node 1 is not a primary"), ("/nowhere/script %d", "exit code 127"),
                               ("exit 3", "exit code 3")):
-        with cluster_and_gate(1, failover_command=command) as (cluster, gate), gate.session() as conn:
+        with cluster_and_proxy(1, failover_command=command) as (cluster, gate), gate.session() as conn:
             cluster.primary.stop(signal.SIGKILL)
             gate.log.wait_for(expected, alive=gate.process)
             cluster.standbys[0].promote()
@@ -62,13 +62,13 @@ def test_a_script_that_promotes_no_standby_is_logged():
 
 
 def test_a_slow_script_blocks_no_client():
-    with cluster_and_gate(failover_command="sleep 600") as (cluster, gate), gate.session() as conn:
+    with cluster_and_proxy(failover_command="sleep 600") as (cluster, gate), gate.session() as conn:
         cluster.standbys[0].stop()
         gate.log.wait_for("execute command: sleep 600", alive=gate.process)
         for _ in range(3):
             conn.run("INSERT INTO t VALUES (1)")
             assert gate.one("SELECT 1") == 1
-        assert primary_of(gate) == 0
+        assert primary_node_id(gate) == 0
 
 
 def test_no_standby_is_promoted_before_the_old_primary_is_fenced():
@@ -83,16 +83,16 @@ def test_no_standby_is_promoted_before_the_old_primary_is_fenced():
 
 
 def test_detaching_the_primary_starts_a_failover():
-    with cluster_and_gate(auto_promote="on") as (cluster, gate), gate.session() as conn:
+    with cluster_and_proxy(auto_promote="on") as (cluster, gate), gate.session() as conn:
         with pcp.Pcp(gate.pcp_port) as admin:
             assert admin.log_in().ask("D", "0")[0] == "d"
         conn.run("INSERT INTO t VALUES (1)")
-        assert primary_of(gate) in (1, 2)
+        assert primary_node_id(gate) in (1, 2)
 
 
 def test_a_lost_transaction_returns_errors_until_it_ends():
-    """This also holds for the extended protocol, where the client sends the rest of its pipeline."""
-    with cluster_and_gate(1, auto_promote="on") as (cluster, gate):
+    """Uses the extended protocol, where the client sends the rest of its pipeline."""
+    with cluster_and_proxy(1, auto_promote="on") as (cluster, gate):
         client = wire.Wire(gate.port).log_in(user="postgres", database="postgres")
         for sql in ("BEGIN", "INSERT INTO t VALUES (1)"):
             assert client.ask(wire.ask(sql)).error is None
@@ -106,7 +106,7 @@ def test_a_lost_transaction_returns_errors_until_it_ends():
 
 
 def test_impossible_promotion_requests_are_refused():
-    with cluster_and_gate(auto_promote="on") as (cluster, gate):
+    with cluster_and_proxy(auto_promote="on") as (cluster, gate):
         for node, errors in ((7, "not valid"), (0, "already primary")):
             kind, texts = promote(gate, node)
             assert kind == "E" and any(errors in text for text in texts), texts
@@ -121,4 +121,4 @@ def test_impossible_promotion_requests_are_refused():
         for each in both:
             each.join()
         assert sorted(answers) == ["E", "d"], "only one of two concurrent requests succeeds"
-        assert primary_of(gate) == 1
+        assert primary_node_id(gate) == 1

@@ -4,12 +4,12 @@ import contextlib
 
 import harness
 from scenario import AdminGate, kill, prepared, row_count, stream_from
-from test_demotion import slots, until_healed
-from test_slots import SLOT_NAMES, slot, switch_over, with_slots
+from test_demotion import slot_names, wait_for_topology
+from test_slots import SLOT_NAMES, slot_value, switch_over, cluster_with_slots
 
 
 @contextlib.contextmanager
-def subscribed(servers: list[harness.Server]):
+def logical_subscriber(servers: list[harness.Server]):
     """Yields a server that subscribes to the table t of whichever server is the primary."""
     servers[0].run("CREATE PUBLICATION p FOR TABLE t")
     ports = ",".join(str(each.port) for each in servers)
@@ -20,71 +20,71 @@ def subscribed(servers: list[harness.Server]):
         yield other.primary
 
 
-def until_delivered(gate: AdminGate, subscriber: harness.Server) -> None:
+def write_and_wait_for_subscriber(gate: AdminGate, subscriber: harness.Server) -> None:
     gate.write()
     count = row_count(gate.cluster.servers[gate.primary()])
     gate.until(lambda: row_count(subscriber) == count, "the subscriber has every row")
 
 
-def synchronize(gate: AdminGate, standby: harness.Server) -> None:
+def synchronize_failover_slot(gate: AdminGate, standby: harness.Server) -> None:
     primary = gate.cluster.servers[gate.primary()]
     standby.set("sync_replication_slots", "on")
 
     def is_synchronized():
         primary.run("SELECT txid_current(), pg_log_standby_snapshot()")
-        standby.run("SELECT pg_reload_conf()")  # ends the worker's pause of up to 30 s
-        return slot(standby, "cdc", "synced AND NOT temporary")
+        standby.run("SELECT pg_reload_conf()")  # ends the slot sync worker's pause of up to 30 s
+        return slot_value(standby, "cdc", "synced AND NOT temporary")
     gate.until(is_synchronized, "the slot is synchronized")
 
 
-def until_awaited(gate: AdminGate, node: int, names: str) -> None:
+def wait_for_standby_slots_setting(gate: AdminGate, node: int, names: str) -> None:
     gate.until(lambda: gate.cluster.servers[node].one("SHOW synchronized_standby_slots") == names,
                f"synchronized_standby_slots is {names} on node {node}")
 
 
 def test_a_subscription_outlasts_switchovers_there_and_back():
-    with with_slots(is_logical=True) as (servers, gate, _), subscribed(servers) as subscriber:
+    with cluster_with_slots(is_logical=True) as (servers, gate, _), logical_subscriber(servers) as subscriber:
         servers[0].run("SELECT pg_create_logical_replication_slot('only_here', 'pgoutput')")
         for server in servers:
             server.set("synchronized_standby_slots", "standby1,standby2")
         assert "would lose the logical failover slots cdc" in gate.refusal("J", 1)
         for node, names in ((1, "standby2,pgtorii_node0"), (0, "standby1,standby2")):
-            synchronize(gate, servers[node])
+            synchronize_failover_slot(gate, servers[node])
             switch_over(gate, node)
-            until_awaited(gate, node, names)
-            until_delivered(gate, subscriber)
-        until_awaited(gate, 1, "standby1,standby2")
-        assert "only_here" in slots(servers[0])
+            wait_for_standby_slots_setting(gate, node, names)
+            write_and_wait_for_subscriber(gate, subscriber)
+        wait_for_standby_slots_setting(gate, 1, "standby1,standby2")
+        assert "only_here" in slot_names(servers[0])
 
 
 def test_a_switchover_that_is_canceled_after_the_demotion_keeps_the_failover_slot():
-    with with_slots(is_logical=True) as (servers, gate, restarts), subscribed(servers) as subscriber:
+    with cluster_with_slots(is_logical=True) as (servers, gate, restarts), logical_subscriber(servers) as subscriber:
         servers[0].set("synchronized_standby_slots", "standby1")
-        synchronize(gate, servers[1])
+        synchronize_failover_slot(gate, servers[1])
         servers[0].set("synchronized_standby_slots", "standby2")
         restarts.while_stopped = lambda: kill(servers[1])
         assert "node 1 is no longer available" in gate.refusal("J", 1)
-        until_healed(gate, 0, 2)
-        until_delivered(gate, subscriber)
+        wait_for_topology(gate, 0, 2)
+        write_and_wait_for_subscriber(gate, subscriber)
 
 
 def test_subscribers_do_not_wait_for_the_slot_of_the_new_primary_or_of_the_failed_one():
-    with with_slots(is_logical=True) as (servers, gate, _), subscribed(servers) as subscriber:
+    with cluster_with_slots(is_logical=True) as (servers, gate, _), logical_subscriber(servers) as subscriber:
         servers[0].set("synchronized_standby_slots", "standby1,standby2")
         with (servers[1].directory / "postgresql.conf").open("a") as file:
             file.write(f"synchronized_standby_slots = '{', '.join(SLOT_NAMES)}'\n")
         servers[1].run("SELECT pg_reload_conf()")
-        synchronize(gate, servers[1])
+        synchronize_failover_slot(gate, servers[1])
         servers[0].stop()
-        until_healed(gate, 1, 2)
-        until_delivered(gate, subscriber)
+        wait_for_topology(gate, 1, 2)
+        write_and_wait_for_subscriber(gate, subscriber)
         gate.until(lambda: any(each["kind"] == "slot" for each in gate.events()), "the change is reported")
         (servers[0].directory / "standby.signal").touch()
         servers[0].start()
         servers[0].set("primary_slot_name", SLOT_NAMES[0])
         stream_from(servers[0], servers[1].port)
-        until_awaited(gate, 1, "pgtorii_node0,standby2")
-        synchronize(gate, servers[2])
+        wait_for_standby_slots_setting(gate, 1, "pgtorii_node0,standby2")
+        synchronize_failover_slot(gate, servers[2])
         switch_over(gate, 2)
         gate.until(lambda: "standby_slots" not in (servers[1].directory / "postgresql.auto.conf").read_text(),
                    "postgresql.conf applies again")

@@ -9,6 +9,7 @@ MANY_RETRIES = {"health_check_max_retries": 20, "failover_on_backend_error": "of
 
 
 def make_false_primary(servers, gate) -> None:
+    """Promotes node 2 behind pgtorii's back, and then writes to the real primary."""
     servers[2].promote()
     gate.until_down(2)
     gate.write(20)

@@ -28,19 +28,20 @@ def start_instance(team: PatroniCluster, port: int, rest_port: int, ports: list[
 
 
 def wait_for_members(team: PatroniCluster, gates: list[Gate]) -> None:
-    def ports_of(gate: Gate) -> set[int]:
+    def backend_ports(gate: Gate) -> set[int]:
         with gate.session(host=str(gate.directory)) as conn:
             return {int(each["port"]) for each in gate.nodes(conn) if each["status"] != "unused"}
     wanted = {each.port for each in team.servers}
-    harness.wait_until(lambda: all(ports_of(each) == wanted for each in gates), "all instances know the members", 60)
+    harness.wait_until(lambda: all(backend_ports(each) == wanted for each in gates), "all instances know the members",
+                       60)
 
 
 def wait_for_synchronous_standbys(team: PatroniCluster) -> None:
-    def names() -> set[str]:
+    def synchronous_standby_names() -> set[str]:
         return {each["name"] for each in leader.ask("/cluster")["members"] if each["role"] == "sync_standby"}
     leader = team.servers[team.leader()]
     wanted = {each.name for each in team.servers if each is not leader}
-    harness.wait_until(lambda: names() == wanted, "all standbys are synchronous")
+    harness.wait_until(lambda: synchronous_standby_names() == wanted, "all standbys are synchronous")
 
 
 def assert_address_is_checked(balancer: HAProxy) -> None:
@@ -92,8 +93,8 @@ def test_standbys_the_primary_and_the_instances_change_under_load():
             assert min(each.logins for each in load.clients) > 1
             load.wait_for_reads(standby.port)
 
-            # The readers must notice what a weaker setting misses. Writes through their own instance would hide it,
-            # since each of them makes that instance read the primary's position.
+            # Prove that the readers can detect stale reads, with causal_reads = global below. Writers get another
+            # instance, because each write would make the readers' instance fetch the primary's LSN.
             load.separate(gates[0].port, gates[1].port)
             assert load.take_failures() == set()
             with standby.session() as conn:

@@ -251,7 +251,7 @@ def test_the_hint_does_not_pass_over_a_standby_that_has_not_replayed_its_wal():
 
 
 def cut_power_with_commits_only_on_node_1(servers: list[harness.Server], gate: AdminGate) -> None:
-    """Node 1 has received six rows, and node 2 one."""
+    """Kills pgtorii and all servers when node 1 has received six rows, and node 2 only one."""
     gate.write()
     harness.wait_until(lambda: row_count(servers[2]) == 1, "node 2 has the first row")
     kill(servers[2])
@@ -262,7 +262,7 @@ def cut_power_with_commits_only_on_node_1(servers: list[harness.Server], gate: A
 
 def test_replay_that_ends_in_the_middle_of_a_probe_hides_no_wal():
     with scenario(synchronous="ANY 1 (*)", failover_startup_grace=0, health_check_timeout=60) as (servers, gate):
-        # A probe calls this function after it has read the position, and before it reads the wait event.
+        # Lets the test block pgtorii's probe, which calls this function between reading the LSN and the wait event.
         gate.cluster.run("ALTER FUNCTION pg_control_system RENAME TO real_control_system;"
                          "CREATE FUNCTION pg_catalog.pg_control_system() RETURNS TABLE (system_identifier bigint)"
                          " LANGUAGE sql AS 'SELECT pg_advisory_xact_lock_shared(1);"

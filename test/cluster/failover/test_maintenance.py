@@ -3,25 +3,25 @@
 import harness
 from scenario import PCP_DONE, is_standby, kill, prepared, row_count, scenario, sender_port, wait_for_sender
 from test_lost_writes import run_program
-from test_switchover import check
+from test_switchover import check_command_output
 from test_watchdog import writes
 from test_watchdog_record import OperatedTrio
 from web import Web
 
 
-def is_paused(gate) -> bool:
+def is_failover_paused(gate) -> bool:
     return Web(gate).get("/api/servers").json["failover_paused"]
 
 
 def test_a_pause_is_shown_survives_restarts_and_leaves_promotion_to_the_administrator():
     with scenario() as (servers, gate):
-        assert "paused" not in check(gate)
+        assert "paused" not in check_command_output(gate)
         run_program(gate, "pcp_pause_failover")
         gate.restart("-D")
         gate.until_primary(0)
         metrics = Web(gate).get("/metrics").text
         assert "\npgtorii_failover_paused 1\n" in metrics and "\npgtorii_failover_in_progress 0\n" in metrics
-        assert is_paused(gate) and "automatic failover is paused" in check(gate)
+        assert is_failover_paused(gate) and "automatic failover is paused" in check_command_output(gate)
         with gate.session() as conn:
             assert "pcp_resume_failover" in str(conn.rows("SHOW POOL_FAILOVERS"))
             servers[0].stop()
@@ -31,9 +31,9 @@ def test_a_pause_is_shown_survives_restarts_and_leaves_promotion_to_the_administ
         servers[0].stop()
         gate.until_blocked("paused")
         assert gate.ask("J", 2)[0] == PCP_DONE[0]
-        assert gate.write() == servers[2].port and is_paused(gate)
+        assert gate.write() == servers[2].port and is_failover_paused(gate)
         run_program(gate, "pcp_resume_failover")
-        assert not is_paused(gate)
+        assert not is_failover_paused(gate)
 
 
 def test_a_pause_holds_for_the_next_watchdog_leader():
@@ -46,7 +46,7 @@ def test_a_pause_holds_for_the_next_watchdog_leader():
         cluster.primary.stop()
         for gate in others:
             gate.until_blocked("paused")
-            assert is_paused(gate)
+            assert is_failover_paused(gate)
         assert is_standby(cluster.servers[1])
         assert Web(others[1]).post("/api/failover/resume").status == 200
         others[0].until_primary(1)
@@ -67,4 +67,4 @@ def test_a_standby_with_priority_0_passes_its_commits_to_the_candidate():
         gate.until_primary(2)
         wait_for_sender(servers[1], servers[2].port)
         assert gate.write() == servers[2].port and row_count(servers[2]) == 4
-        assert "all have priority 0" in check(gate)
+        assert "all have priority 0" in check_command_output(gate)

@@ -10,10 +10,12 @@ from scenario import PORT_QUERY, AdminGate, kill, prepared, scenario, stop_strea
 from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
-WAIT_FOR_CATALOG = {"weights": (1, 0), "catalog_wait_timeout": "60s"}  # a read whose lookup is late cannot move
+# A transaction cannot move to another server if the catalog lookup for one of its reads has timed out.
+WAIT_FOR_CATALOG = {"weights": (1, 0), "catalog_wait_timeout": "60s"}
 
 
 def client_after(gate: AdminGate, *requests: str | bytes, **start_up) -> Wire:
+    """Returns a new client that has run these requests without an error."""
     client = gate.wire(**start_up)
     for request in requests:
         answer = client.ask(query(request) if isinstance(request, str) else request)
@@ -22,7 +24,7 @@ def client_after(gate: AdminGate, *requests: str | bytes, **start_up) -> Wire:
 
 
 @contextlib.contextmanager
-def lossless(**settings):
+def lossless_cluster(**settings):
     """Yields two servers and pgtorii. A failover loses no commit, and the new primary needs no standby to commit."""
     with prepared(harness.Cluster(1)) as cluster:
         cluster.primary.set("synchronous_standby_names", "standby1")
@@ -51,7 +53,7 @@ def test_a_transaction_that_may_have_read_a_lost_commit_fails():
 def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
     for how, settings in ((signal.SIGQUIT, {"load_balance_mode": "off"}),
                           (signal.SIGINT, {"pool_mode": "transaction"})):
-        with lossless(**settings) as (servers, gate):
+        with lossless_cluster(**settings) as (servers, gate):
             servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO plain;
                 ALTER TABLE t ENABLE ROW LEVEL SECURITY;
                 CREATE POLICY own ON t USING (i = current_setting('app.i')::int)""")
@@ -78,7 +80,7 @@ def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
 
 def test_a_read_under_way_is_run_again():
     for lost, weights in ((0, (1, 0)), (1, (0, 1))):
-        with lossless(weights=weights, health_check_max_retries=2) as (servers, gate):
+        with lossless_cluster(weights=weights, health_check_max_retries=2) as (servers, gate):
             requests = {query(f"{PORT_QUERY}, count(*) FROM t"): "TDCZ",
                         ask(f"{PORT_QUERY}, count(*) FROM t"): "12TDCZ"}
             if lost == 0:
@@ -102,9 +104,9 @@ def test_role_and_settings_survive_a_loss_at_any_step():
     steps = ["BEGIN", "SET LOCAL ROLE plain", "SELECT set_config('app.i', '7', true)", identity, identity, "COMMIT"]
     for mode, lost, weights in (("session", 0, (1, 0)), ("transaction", 0, (1, 0)), ("transaction", 0, (0, 1)),
                                 ("transaction", 1, (0, 1))):
-        with lossless(weights=weights, pool_mode=mode, num_init_children=30) as (servers, gate):
+        with lossless_cluster(weights=weights, pool_mode=mode, num_init_children=30) as (servers, gate):
             servers[0].cluster.run("GRANT ALL ON t TO plain")
-            # After several transactions, BEGIN is deferred.
+            # `earlier` varies, because after several transactions pgtorii defers BEGIN until the next statement.
             cases = [(client_after(gate, *map(form, steps * earlier + steps[:step])), form, steps[step:])
                      for step, form, earlier in itertools.product(range(5, -1, -1), (query, ask), (1, 5))]
             servers[lost].freeze()
@@ -119,7 +121,7 @@ def test_role_and_settings_survive_a_loss_at_any_step():
 
 def test_statements_survive_the_loss_of_the_primary_during_a_checkout():
     other = "SELECT current_setting('app.other', true)"
-    with lossless(weights=(1, 0), pool_mode="transaction") as (servers, gate):
+    with lossless_cluster(weights=(1, 0), pool_mode="transaction") as (servers, gate):
         prepared = client_after(gate, parse(READ, "s") + describe_statement("s") + SYNC, READ, other)
         looking_up = client_after(gate, "BEGIN", READ)  # its next statement waits for the catalog
         client_after(gate, "DEALLOCATE ALL", "SET app.other = 1")
@@ -135,7 +137,7 @@ def test_statements_survive_the_loss_of_the_primary_during_a_checkout():
 
 
 def test_a_statement_that_is_being_prepared_again_survives_the_loss_of_the_primary():
-    with lossless(pool_mode="transaction", **WAIT_FOR_CATALOG) as (servers, gate):
+    with lossless_cluster(pool_mode="transaction", **WAIT_FOR_CATALOG) as (servers, gate):
         client = client_after(gate, f"PREPARE s AS {READ}", "EXECUTE s")
         servers[0].terminate("SELECT pid FROM pg_stat_activity WHERE application_name <> 'harness'"
                              " AND backend_type = 'client backend'")
@@ -148,7 +150,8 @@ def test_a_statement_that_is_being_prepared_again_survives_the_loss_of_the_prima
 
 
 def test_a_read_is_run_again_while_the_health_check_still_retries():
-    with lossless(failover_on_backend_error="off", health_check_max_retries=100, **WAIT_FOR_CATALOG) as (servers, gate):
+    with lossless_cluster(failover_on_backend_error="off", health_check_max_retries=100,
+                          **WAIT_FOR_CATALOG) as (servers, gate):
         client = client_after(gate, "BEGIN", READ)
         servers[0].freeze()
         client.send(query(READ))
@@ -162,7 +165,7 @@ def test_a_read_is_run_again_while_the_health_check_still_retries():
 
 def test_a_transaction_right_after_a_failover_can_move_again():
     """Without a catalog lookup, the read would be treated as a call of an unknown function."""
-    with lossless(worker_threads=1, **WAIT_FOR_CATALOG) as (servers, gate):
+    with lossless_cluster(worker_threads=1, **WAIT_FOR_CATALOG) as (servers, gate):
         client, looking_up = client_after(gate, "SELECT 1"), client_after(gate, "SELECT 1")
         servers[0].freeze()
         looking_up.send(query("SELECT abs(1)"))
@@ -192,7 +195,7 @@ def test_a_waiting_write_notices_that_its_server_was_restarted():
 
 
 def test_transactions_with_writes_locks_or_snapshots_fail_with_40001():
-    with lossless(weights=(1, 0), num_init_children=30) as (servers, gate):
+    with lossless_cluster(weights=(1, 0), num_init_children=30) as (servers, gate):
         servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); CREATE VIEW locking AS SELECT * FROM t FOR SHARE;
             CREATE FUNCTION locks() RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(2)';
             CREATE FUNCTION writes() RETURNS void LANGUAGE sql AS 'INSERT INTO t VALUES (3)';
@@ -223,7 +226,7 @@ def test_transactions_with_writes_locks_or_snapshots_fail_with_40001():
 
 def test_a_write_hidden_by_an_outdated_catalog_cache_is_not_dropped():
     for is_noticed in (False, True):
-        with lossless(worker_threads=1, **WAIT_FOR_CATALOG) as (servers, gate):
+        with lossless_cluster(worker_threads=1, **WAIT_FOR_CATALOG) as (servers, gate):
             servers[0].cluster.run("CREATE FUNCTION f() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
             backends = "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'"
             client = client_after(gate, "BEGIN", "SELECT f()")
@@ -241,7 +244,7 @@ def test_a_write_hidden_by_an_outdated_catalog_cache_is_not_dropped():
 
 
 def test_the_default_isolation_level_of_the_failed_server_applies():
-    with lossless(weights=(1, 0)) as (servers, gate):
+    with lossless_cluster(weights=(1, 0)) as (servers, gate):
         servers[0].set("default_transaction_isolation", "repeatable read")
         gate.until_probed(servers[0])
         strict, explicit = (client_after(gate, "BEGIN", READ),

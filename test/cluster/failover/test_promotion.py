@@ -17,13 +17,13 @@ PID_QUERY = "SELECT pg_backend_pid() FROM accounts WHERE id = 200 FOR UPDATE"
 FAST_FAILOVER = {"auto_promote": "on", "health_check_timeout": 2, "connect_timeout": 1000}
 
 
-def primary_of(gate: Gate) -> int:
+def primary_node_id(gate: Gate) -> int:
     return next((number for number, node in enumerate(gate.nodes()) if node["role"] == "primary"), -1)
 
 
 @contextlib.contextmanager
-def under_load(clients: int = 32, *, confirmations: int = 1, relay: Relay | None = None, **settings):
-    """Yields the cluster, pgtorii and the load, and verifies the ledger at the end. `relay` leads to the primary."""
+def cluster_under_load(clients: int = 32, *, confirmations: int = 1, relay: Relay | None = None, **settings):
+    """Yields the cluster, pgtorii and the load, and verifies the clients' writes. `relay` leads to the primary."""
     with harness.Cluster(2) as cluster:
         if relay:
             relay.target = cluster.primary.port
@@ -40,7 +40,7 @@ def under_load(clients: int = 32, *, confirmations: int = 1, relay: Relay | None
                 yield cluster, gate, load
                 load.wait_for_writes()
             print(f"errors: {load.errors}, longest gap {max(each.longest_gap for each in load.clients):.2f} s")
-            load.verify(cluster.servers[primary_of(gate)])
+            load.verify(cluster.servers[primary_node_id(gate)])
 
 
 def promote(gate: Gate, node: int, letter: str = "J") -> tuple[str, list[str]]:
@@ -51,35 +51,35 @@ def promote(gate: Gate, node: int, letter: str = "J") -> tuple[str, list[str]]:
 
 
 def test_writes_resume_after_the_primary_is_killed():
-    with under_load() as (cluster, gate, load):
+    with cluster_under_load() as (cluster, gate, load):
         cluster.primary.stop(signal.SIGKILL)
         load.wait_for_writes()
         gate.log.wait_for("node [12] follows node [12]", alive=gate.process)
 
 
 def test_the_old_primary_rejoins_as_a_standby_and_is_promoted_again():
-    with under_load() as (cluster, gate, load):
+    with cluster_under_load() as (cluster, gate, load):
         cluster.primary.stop(signal.SIGKILL)
         load.wait_for_writes()
-        cluster.primary.rejoin(cluster.servers[primary_of(gate)])
+        cluster.primary.rejoin(cluster.servers[primary_node_id(gate)])
         harness.wait_until(lambda: gate.nodes()[0]["status"] in ("up", "waiting"), "node 0 is up", alive=gate.process)
         load.wait_for_writes()
         before = load.errors
         assert promote(gate, 0)[0] == "d"
         load.wait_for_writes()
-        assert primary_of(gate) == 0 and load.errors == before
+        assert primary_node_id(gate) == 0 and load.errors == before
 
 
 def test_an_unreachable_primary_is_replaced():
     """The primary keeps running, but pgtorii cannot reach it."""
-    with Relay() as relay, under_load(relay=relay) as (cluster, gate, load):
+    with Relay() as relay, cluster_under_load(relay=relay) as (cluster, gate, load):
         relay.cut()
         gate.log.wait_for("set new primary node: [12]", alive=gate.process)
         load.wait_for_writes()
 
 
 def test_a_frozen_primary_is_replaced_and_stays_down_when_it_resumes():
-    with under_load() as (cluster, gate, load):
+    with cluster_under_load() as (cluster, gate, load):
         cluster.primary.freeze()
         gate.log.wait_for("set new primary node: [12]", alive=gate.process)
         load.wait_for_writes()
@@ -89,30 +89,30 @@ def test_a_frozen_primary_is_replaced_and_stays_down_when_it_resumes():
 
 
 def test_a_switchover_causes_no_client_error():
-    with under_load() as (cluster, gate, load):
+    with cluster_under_load() as (cluster, gate, load):
         assert promote(gate, 2) == ("d", ["CommandComplete"])
-        assert primary_of(gate) == 2
+        assert primary_node_id(gate) == 2
         load.wait_for_writes()
         assert load.errors == {}
         assert cluster.servers[2].one("SELECT pg_is_in_recovery()") is False
 
 
 def test_a_switchover_is_refused_if_a_transaction_does_not_end():
-    with under_load(8) as (cluster, gate, load), gate.session() as slow:
+    with cluster_under_load(8) as (cluster, gate, load), gate.session() as slow:
         slow.run("BEGIN")
         slow.run("UPDATE accounts SET value = 1 WHERE id = 199")
         kind, texts = promote(gate, 1)
         assert kind == "E" and any("a transaction" in text for text in texts), texts
         load.wait_for_writes()
         slow.run("COMMIT")
-        assert primary_of(gate) == 0 and load.errors == {}
+        assert primary_node_id(gate) == 0 and load.errors == {}
         harness.wait_until(lambda: cluster.primary.one("SELECT count(*) FROM pg_stat_replication") == 2,
                            "both standbys follow the primary again")
 
 
 def test_a_failover_waits_for_a_synchronous_standby_that_failed_with_the_primary():
     """Either standby may be the only one with an acknowledged commit, so both must be checked."""
-    with under_load() as (cluster, gate, load):
+    with cluster_under_load() as (cluster, gate, load):
         cluster.primary.freeze()  # or it may report the standby gone, and then one standby is enough
         cluster.standbys[0].stop(signal.SIGKILL)
         cluster.primary.stop(signal.SIGKILL)
@@ -123,7 +123,7 @@ def test_a_failover_waits_for_a_synchronous_standby_that_failed_with_the_primary
 
 
 def test_the_loss_of_asynchronous_standbys_does_not_stop_writes():
-    with under_load(confirmations=0) as (cluster, gate, load):
+    with cluster_under_load(confirmations=0) as (cluster, gate, load):
         for number, standby in enumerate(cluster.standbys, start=1):
             standby.stop(signal.SIGKILL)
             gate.log.wait_for(f"node {number} .* is down", alive=gate.process)
@@ -133,7 +133,7 @@ def test_the_loss_of_asynchronous_standbys_does_not_stop_writes():
         harness.wait_until(lambda: all(node["status"] in ("up", "waiting") for node in gate.nodes()), "all are up",
                            alive=gate.process)
         load.wait_for_writes()
-        assert primary_of(gate) == 0 and load.errors.keys() <= {"08006"}
+        assert primary_node_id(gate) == 0 and load.errors.keys() <= {"08006"}
 
 
 def test_a_failover_completes_after_pgtorii_is_killed_during_it():
@@ -153,7 +153,7 @@ def test_a_failover_completes_after_pgtorii_is_killed_during_it():
 
 
 def test_terminated_backends_and_a_full_primary_cause_no_failover():
-    with under_load(8) as (cluster, gate, load), gate.session() as idle, gate.session() as busy:
+    with cluster_under_load(8) as (cluster, gate, load), gate.session() as idle, gate.session() as busy:
         with cluster.primary.session() as conn:
             assert conn.one(f"SELECT pg_terminate_backend({idle.one(PID_QUERY)})")
         harness.signal_each([busy.one(PID_QUERY)], signal.SIGTERM)
@@ -164,4 +164,4 @@ def test_terminated_backends_and_a_full_primary_cause_no_failover():
         gate.log.wait_for("rejects the health check", alive=gate.process)
         for each in fillers:
             each.close()
-        assert primary_of(gate) == 0 and "degeneration" not in gate.log.since()
+        assert primary_node_id(gate) == 0 and "degeneration" not in gate.log.since()

@@ -17,16 +17,16 @@ NO_LOSS_MESSAGE = "No synchronous commit is lost"
 FAST_CHECKS = {"health_check_period": 1, "health_check_timeout": 4, "health_check_max_retries": 0}
 
 
-def conninfo(server: harness.Server) -> str:
+def primary_conninfo(server: harness.Server) -> str:
     return server.one("SHOW primary_conninfo")
 
 
-def numbers(server: harness.Server) -> set[int]:
+def stored_values(server: harness.Server) -> set[int]:
     return set(server.one("SELECT ARRAY(SELECT i FROM t)"))
 
 
 @contextlib.contextmanager
-def half_alive(primary: harness.Server):
+def half_alive_primary(primary: harness.Server):
     """Stalls the postmaster while two direct clients keep writing. Yields the acknowledged synchronous commits."""
     acknowledged = set()
 
@@ -53,18 +53,18 @@ def half_alive(primary: harness.Server):
 
 
 def check_that_nothing_is_lost(servers: list[harness.Server], gate: AdminGate) -> None:
-    with half_alive(servers[0]) as acknowledged:
+    with half_alive_primary(servers[0]) as acknowledged:
         new = gate.until(gate.primary, "a standby is the primary")
         gate.log.wait_for(f"node {3 - new} follows node {new}")
         gate.write()
-    assert acknowledged <= numbers(servers[new]) and NO_LOSS_MESSAGE in gate.log.since()
-    gate.until(lambda: 1 in numbers(servers[3 - new]), "the other standby has the new commit")
-    gate.until(lambda: "sealed" not in conninfo(servers[new]), "the new primary has no seal")
+    assert acknowledged <= stored_values(servers[new]) and NO_LOSS_MESSAGE in gate.log.since()
+    gate.until(lambda: 1 in stored_values(servers[3 - new]), "the other standby has the new commit")
+    gate.until(lambda: "sealed" not in primary_conninfo(servers[new]), "the new primary has no seal")
 
 
 def test_a_primary_that_goes_on_writing_loses_no_commit_and_no_standby():
     with scenario(synchronous=SYNC_ANY, **FAST_CHECKS) as (servers, gate):
-        for standby in servers[1:]:  # The promotion takes long enough for the other one to get ahead.
+        for standby in servers[1:]:  # A slow promotion gives the other standby time to get ahead.
             standby.set("recovery_end_command", "sleep 1")
         uri = f"postgresql://postgres@127.0.0.1:{servers[0].port}/postgres?application_name=standby2"
         servers[2].set("primary_conninfo", uri)
@@ -79,16 +79,18 @@ def test_blocked_replay_keeps_neither_the_wal_receiver_nor_commits_waiting():
 
 
 def test_a_script_without_the_guard_is_not_reported_as_safe():
+    """The guard is the parameter failover_synchronous_guard."""
     with scenario(synchronous=SYNC_ANY, auto_promote="off", failover_command=PROMOTE_COMMAND,
                   **FAST_CHECKS) as (servers, gate):
-        before = conninfo(servers[2])
-        with half_alive(servers[0]):
+        before = primary_conninfo(servers[2])
+        with half_alive_primary(servers[0]):
             gate.until(gate.primary, "a standby is the primary")
         assert "unproven" in gate.log.since() and NO_LOSS_MESSAGE not in gate.log.since()
-        assert conninfo(servers[2]) == before
+        assert primary_conninfo(servers[2]) == before
 
 
 def test_the_guard_blocks_if_it_cannot_seal_until_the_primary_is_fenced():
+    """To seal a standby is to cut it off from the old primary, for which the user monitor lacks the privilege."""
     with (scenario(synchronous=SYNC_ANY, auto_promote="off", failover_command=PROMOTE_COMMAND, sr_check_user="monitor",
                    failover_synchronous_guard="on", **FAST_CHECKS) as (servers, gate),
           harness.stalled(servers[0].process.pid)):
@@ -98,31 +100,33 @@ def test_the_guard_blocks_if_it_cannot_seal_until_the_primary_is_fenced():
 
 
 def keep_conninfo_in_own_file(standby: harness.Server) -> None:
-    (standby.directory / "recovery.inc").write_text(f"primary_conninfo = '{conninfo(standby)}'\n")
+    (standby.directory / "recovery.inc").write_text(f"primary_conninfo = '{primary_conninfo(standby)}'\n")
     with (standby.directory / "postgresql.conf").open("a") as file:
         file.write("include 'recovery.inc'\n")
     standby.run("ALTER SYSTEM RESET primary_conninfo")
 
 
-def is_overridden(server: harness.Server) -> bool:
+def has_conninfo_in_auto_conf(server: harness.Server) -> bool:
     return "primary_conninfo" in (server.directory / "postgresql.auto.conf").read_text()
 
 
 def test_seals_are_removed_if_the_primary_stays_even_after_a_crash():
+    """A seal is pgtorii's change of primary_conninfo that cuts a standby off from the old primary."""
     with scenario(synchronous=SYNC_ANY, fence_command="false") as (servers, gate):
         keep_conninfo_in_own_file(servers[2])
-        before = [conninfo(each) for each in servers]
+        before = [primary_conninfo(each) for each in servers]
         kill(servers[0])
         gate.until_blocked("fence_command")
-        assert all("pgtorii_sealed" in conninfo(each) for each in servers[1:])
+        assert all("pgtorii_sealed" in primary_conninfo(each) for each in servers[1:])
         gate.crash()
         servers[0].start()
         gate.restart()
-        gate.until(lambda: [conninfo(each) for each in servers] == before, "the settings are as before")
-        assert gate.write() == servers[0].port and not is_overridden(servers[2])
+        gate.until(lambda: [primary_conninfo(each) for each in servers] == before, "the settings are as before")
+        assert gate.write() == servers[0].port and not has_conninfo_in_auto_conf(servers[2])
 
 
 def test_a_failover_that_has_sealed_continues_after_a_crash_without_a_grace_period():
+    """pgtorii restarts after it has sealed the standby, that is, cut it off from the old primary."""
     with scenario(1, fence_command="false") as (servers, gate):
         kill(servers[0])
         gate.until_blocked("fence_command")
@@ -132,12 +136,13 @@ def test_a_failover_that_has_sealed_continues_after_a_crash_without_a_grace_peri
 
 
 def test_a_seal_does_not_hide_what_a_follow_script_has_written():
+    """The seal, a disabled primary_conninfo in postgresql.auto.conf, would override the script's file."""
     with scenario(synchronous=SYNC_ANY, backend_failover_priority2=0) as (servers, gate):
         keep_conninfo_in_own_file(servers[2])
         gate.reload(follow_primary_command=f"sed -i s/%S/%r/ {servers[2].directory}/recovery.inc")
         kill(servers[0])
         wait_for_sender(servers[2], servers[1].port)
-        assert not is_overridden(servers[2])
+        assert not has_conninfo_in_auto_conf(servers[2])
 
 
 def test_a_standby_past_the_fork_confirms_nothing():
@@ -152,7 +157,7 @@ def test_a_standby_past_the_fork_confirms_nothing():
         servers[2].start()
         gate.log.wait_for("node 2 does not follow the new primary")
         assert servers[1].one("SELECT count(*) FROM pg_stat_replication") == 0
-        assert "pgtorii_sealed" in conninfo(servers[2]) and "has diverged" in gate.log.since()
+        assert "pgtorii_sealed" in primary_conninfo(servers[2]) and "has diverged" in gate.log.since()
 
 
 def test_the_archive_of_the_old_primary_leads_no_standby_past_the_fork():
@@ -165,15 +170,15 @@ def test_the_archive_of_the_old_primary_leads_no_standby_past_the_fork():
         servers[2].pause_replay()
         gate.cluster.primary.run("INSERT INTO t VALUES (2)")
         servers[0].stop()
-        gate.until(lambda: f"port={servers[1].port}" in conninfo(servers[2]), "node 2 is pointed at node 1")
+        gate.until(lambda: f"port={servers[1].port}" in primary_conninfo(servers[2]), "node 2 is pointed at node 1")
         servers[0].start()
         servers[0].run("INSERT INTO t VALUES (3)")
         servers[0].stop()
         harness.copy_tree(servers[0].directory / "pg_wal", archive)
         servers[2].run("SELECT pg_wal_replay_resume()")
         gate.write()
-        gate.until(lambda: len(numbers(servers[2])) == 2, "node 2 has replayed another row")
-        assert numbers(servers[2]) == {1, 2}
+        gate.until(lambda: len(stored_values(servers[2])) == 2, "node 2 has replayed another row")
+        assert stored_values(servers[2]) == {1, 2}
         gate.until(lambda: servers[2].one("SHOW restore_command") == command, "restore_command is as before")
 
 
@@ -185,7 +190,7 @@ def test_uncommitted_wal_does_not_count_as_lag():
             gate.until_probed(servers[0])
             harness.kill_tree(servers[0].process)
         gate.until_primary(1)
-        assert NO_LOSS_MESSAGE in gate.log.since() and numbers(servers[1]) == {1}
+        assert NO_LOSS_MESSAGE in gate.log.since() and stored_values(servers[1]) == {1}
 
 
 def test_the_candidate_fetches_wal_from_a_detached_standby():
@@ -196,7 +201,7 @@ def test_the_candidate_fetches_wal_from_a_detached_standby():
             harness.kill_tree(servers[0].process)
         gate.until_primary(1)
         gate.write()
-        assert numbers(servers[1]) == {1, 2} and NO_LOSS_MESSAGE in gate.log.since() and gate.is_down(2)
+        assert stored_values(servers[1]) == {1, 2} and NO_LOSS_MESSAGE in gate.log.since() and gate.is_down(2)
 
 
 def test_an_obsolete_standby_name_blocks_only_auto_promote_with_the_guard():

@@ -11,16 +11,17 @@ from scenario import (PCP_DONE, PROMOTE_COMMAND, AdminGate, blocked_replay, is_s
                       scenario, sender_port, stop_streaming, stream_from, wait_for_sender)
 
 TEST_LIMIT = 400  # seconds: PostgreSQL 18 may have to be fetched
-SLOT_COUNT = "SELECT count(*) FROM pg_replication_slots"
+SLOT_COUNT_QUERY = "SELECT count(*) FROM pg_replication_slots"
 
 
-def give_slot(standby: harness.Server, sender: harness.Server) -> None:
+def stream_through_slot(standby: harness.Server, sender: harness.Server) -> None:
     sender.run(f"SELECT pg_create_physical_replication_slot('{standby.name}', true)")
     standby.set("primary_slot_name", standby.name)
-    harness.wait_until(lambda: sender.one(f"{SLOT_COUNT} WHERE active AND slot_name = '{standby.name}'"), "it is used")
+    harness.wait_until(lambda: sender.one(f"{SLOT_COUNT_QUERY} WHERE active AND slot_name = '{standby.name}'"),
+                       "it is used")
 
 
-def check(gate: AdminGate) -> str:
+def check_command_output(gate: AdminGate) -> str:
     return subprocess.run([gate.program, "check", "-f", gate.conf], capture_output=True, text=True, check=False).stdout
 
 
@@ -45,7 +46,7 @@ def test_a_candidate_that_could_not_commit_is_refused():
         with scenario(standbys, synchronous=names) as (servers, gate):
             assert "could not commit" in gate.refusal("J", 1)
             assert gate.write() == servers[0].port
-            assert "commits will wait" in check(gate)
+            assert "commits will wait" in check_command_output(gate)
 
 
 def test_a_switchover_from_a_hanging_primary_is_refused_but_a_detach_works():
@@ -69,7 +70,7 @@ def test_a_candidate_whose_replay_is_blocked_is_not_promoted():
 
 def test_a_switchover_to_a_cascaded_standby_repoints_its_upstream():
     with scenario() as (servers, gate):
-        give_slot(servers[1], servers[0])
+        stream_through_slot(servers[1], servers[0])
         stream_from(servers[2], servers[1].port)
         assert gate.ask("J", 2) == PCP_DONE
         gate.write()
@@ -84,16 +85,16 @@ def test_a_switchover_is_undone_if_a_candidate_with_the_same_port_refuses_replic
             settings |= {f"backend_hostname{node}": f"127.0.0.1{node}", f"backend_port{node}": port}
         _, candidate, other = cluster.servers
         stream_from(other, port, "127.0.0.10")
-        give_slot(other, cluster.primary)
+        stream_through_slot(other, cluster.primary)
         conninfo = other.one("SHOW primary_conninfo")
         with AdminGate(cluster, synchronize_slots="off", **settings) as gate:
-            # The first rule shows in pg_hba_file_rules, the second only in the attempt.
+            # The first rule shows in pg_hba_file_rules, the second only when a standby tries to connect.
             for method, words in (("reject", "pg_hba.conf"), ("scram-sha-256", "does not stream")):
                 candidate.write_hba(f"host replication all 127.0.0.0/8 {method}")
                 assert words in gate.refusal("J", 1)
                 assert gate.write() == cluster.primary.port
                 cluster.wait_for_replay()
-                assert candidate.one(SLOT_COUNT) == 0 and other.one("SHOW primary_conninfo") == conninfo
+                assert candidate.one(SLOT_COUNT_QUERY) == 0 and other.one("SHOW primary_conninfo") == conninfo
 
 
 def test_standbys_that_are_delayed_detached_or_want_a_primary_follow():
@@ -112,7 +113,7 @@ def test_standbys_that_are_delayed_detached_or_want_a_primary_follow():
 
 def test_a_standby_that_has_diverged_keeps_no_slot():
     with scenario(synchronize_slots="off") as (servers, gate):
-        give_slot(servers[2], servers[0])
+        stream_through_slot(servers[2], servers[0])
         servers[2].stop()
         assert gate.ask("J", 1) == PCP_DONE
         assert "cannot repoint node 2 because it is down" in gate.log.since()
@@ -123,7 +124,7 @@ def test_a_standby_that_has_diverged_keeps_no_slot():
         harness.wait_until(lambda: servers[2].one(f"SELECT pg_last_wal_replay_lsn() >= '{end}'"), "it has diverged")
         gate.restart()
         gate.log.wait_for("node 2 does not follow the new primary")
-        harness.wait_until(lambda: servers[1].one(SLOT_COUNT) == 0, "the slot is dropped")
+        harness.wait_until(lambda: servers[1].one(SLOT_COUNT_QUERY) == 0, "the slot is dropped")
 
 
 def test_the_old_primary_is_read_only_until_it_is_a_standby():
@@ -144,7 +145,7 @@ def test_the_old_primary_is_read_only_until_it_is_a_standby():
 
 def test_a_crash_of_pgtorii_in_the_middle_is_undone():
     with scenario(synchronous="standby1", fence_command="sleep 60", synchronize_slots="off") as (servers, gate):
-        give_slot(servers[1], servers[0])
+        stream_through_slot(servers[1], servers[0])
 
         def crash():
             gate.log.wait_for("execute command: sleep 60")
@@ -152,7 +153,7 @@ def test_a_crash_of_pgtorii_in_the_middle_is_undone():
         harness.run_in_parallel(lambda: gate.ask("J", 2), crash)
         gate.restart()
         assert gate.write() == servers[0].port
-        harness.wait_until(lambda: servers[2].one(SLOT_COUNT) == 0, "the slot is dropped")
+        harness.wait_until(lambda: servers[2].one(SLOT_COUNT_QUERY) == 0, "the slot is dropped")
 
 
 def test_moving_a_standby_logs_no_password_and_happens_once():
@@ -176,7 +177,7 @@ def test_allow_alter_system_off_is_reported():
         for server in cluster.servers:
             server.set("allow_alter_system", "off")
         with AdminGate(cluster) as gate:
-            assert "allow_alter_system is off" in check(gate)
+            assert "allow_alter_system is off" in check_command_output(gate)
             assert "allow_alter_system" in gate.refusal("J", 1)
             kill(cluster.primary)
             gate.until_blocked("synchronous_standby_names")
@@ -191,19 +192,19 @@ def test_the_standby_with_the_failover_slots_is_preferred():
             server.stop()
             server.start()
         syncing.set("primary_conninfo", f"host=127.0.0.1 port={primary.port} user=postgres dbname=postgres")
-        give_slot(syncing, primary)
+        stream_through_slot(syncing, primary)
         primary.run("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput', failover => true)")
         syncing.set("sync_replication_slots", "on")
 
         def is_synchronized():
             primary.run("SELECT pg_log_standby_snapshot(), pg_replication_slot_advance('cdc', pg_current_wal_lsn())")
-            return syncing.one(f"{SLOT_COUNT} WHERE synced AND NOT temporary")
+            return syncing.one(f"{SLOT_COUNT_QUERY} WHERE synced AND NOT temporary")
         harness.wait_until(is_synchronized, "the slot is synchronized")
         with AdminGate(cluster) as gate:
             primary.stop()
             assert gate.until(gate.primary, "there is a new primary") == 2
             wait_for_sender(other, syncing.port)
-            assert "will lose logical failover slots" in check(gate)
+            assert "will lose logical failover slots" in check_command_output(gate)
             assert "would lose the logical failover slots cdc" in gate.refusal("J", 1)
             syncing.stop()
             gate.until_primary(1)

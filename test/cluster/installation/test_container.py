@@ -29,13 +29,14 @@ TEST_LIMIT = 3000 if BUILDS_IMAGE else 180  # seconds
 PACKAGING = Path(__file__).parents[3] / "packaging"
 ENTRY_POINT = PACKAGING / "container/entrypoint"
 NO_FINDINGS = "0 errors, 0 warnings, 0 notices"
-ODD_TEXT = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""  # has every character that is special to a shell or pgpool.conf
+# has every character that is special to a shell or pgpool.conf
+SPECIAL_CHARACTERS = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""
 USERS = ("ann", "bob", "checker")
 PGPOOL_IMAGE_USER = {"POSTGRES_USERNAME": "ann", "POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_POOL_PASSWD": "true",
                      "PGPOOL_PASSWORD_ENCRYPTION_METHOD": "scram-sha-256", "PGPOOL_SKIP_PASSWORD_ENCRYPTION": "false"}
 
 
-class Entry:
+class EntryScript:
     """Runs the entry script in private directories. `files` maps the names of mounted files to their contents."""
 
     def __init__(self, files: dict[str, str] | None = None, **variables):
@@ -72,7 +73,7 @@ class Entry:
         return dict(re.findall(r"^(\w+) = '(.*)'$", (self.home / "run/pgpool.conf").read_text(), re.MULTILINE))
 
     @contextlib.contextmanager
-    def started(self):
+    def running_proxy(self):
         """Yields the process, which must exit cleanly on the image's stop signal afterward."""
         process = harness.start_process([ENTRY_POINT], self.log.path, as_owner=False, environment=self.environment)
         try:
@@ -86,23 +87,23 @@ class Entry:
             raise
 
 
-def bitnami(cluster: harness.Cluster) -> dict:
+def bitnami_variables(cluster: harness.Cluster) -> dict:
     """Returns variables of Bitnami's image, with special characters in the user's name and password."""
     nodes = ",".join(f"{number}:127.0.0.1:{server.port}" for number, server in enumerate(cluster.servers))
     return {"PGPOOL_BACKEND_NODES": nodes, "PGPOOL_PORT_NUMBER": harness.hold_port(),
             "PGPOOL_PARAMS_PCP_PORT": harness.hold_port(), "PGPOOL_PARAMS_REST_PORT": harness.hold_port(),
             "PGPOOL_SR_CHECK_USER": "postgres", "PGPOOL_SR_CHECK_PASSWORD": "secret",
-            "PGPOOL_POSTGRES_USERNAME": "it's:me\\", "PGPOOL_POSTGRES_PASSWORD": ODD_TEXT}
+            "PGPOOL_POSTGRES_USERNAME": "it's:me\\", "PGPOOL_POSTGRES_PASSWORD": SPECIAL_CHARACTERS}
 
 
 # The entry script -----------------------------------------------------------------------------------------------------
 
 def test_variables_of_both_images_give_a_configuration_without_diagnostics():
-    entry = Entry(PGPOOL_BACKEND_NODES="0:pg-0:5432, 1:[::1];2:pg-2:5433:3::DISALLOW_TO_FAILOVER",
-                  PGPOOL_SR_CHECK_USER="checker", PGPOOL_SR_CHECK_PASSWORD="a", PGPOOL_SR_CHECK_DATABASE="app",
-                  PGPOOL_POSTGRES_CUSTOM_USERS="ann,bob", PGPOOL_POSTGRES_CUSTOM_PASSWORDS="x;y",
-                  PGPOOL_ADMIN_USERNAME="admin", PGPOOL_ADMIN_PASSWORD="b", PGPOOL_ENABLE_LOAD_BALANCING="yes",
-                  PGPOOL_ENABLE_LDAP="no", PGPOOL_MAX_POOL="2", PGPOOL_NUM_INIT_CHILDREN="")
+    entry = EntryScript(PGPOOL_BACKEND_NODES="0:pg-0:5432, 1:[::1];2:pg-2:5433:3::DISALLOW_TO_FAILOVER",
+                        PGPOOL_SR_CHECK_USER="checker", PGPOOL_SR_CHECK_PASSWORD="a", PGPOOL_SR_CHECK_DATABASE="app",
+                        PGPOOL_POSTGRES_CUSTOM_USERS="ann,bob", PGPOOL_POSTGRES_CUSTOM_PASSWORDS="x;y",
+                        PGPOOL_ADMIN_USERNAME="admin", PGPOOL_ADMIN_PASSWORD="b", PGPOOL_ENABLE_LOAD_BALANCING="yes",
+                        PGPOOL_ENABLE_LDAP="no", PGPOOL_MAX_POOL="2", PGPOOL_NUM_INIT_CHILDREN="")
     code, output = entry.call("--check-config")
     assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
     wanted = {"backend_hostname1": "::1", "backend_port1": "5432", "backend_port2": "5433", "backend_weight2": "3",
@@ -112,17 +113,18 @@ def test_variables_of_both_images_give_a_configuration_without_diagnostics():
     assert "num_init_children" not in entry.settings()
     assert {"ann:TEXTx", "bob:TEXTy"} == set((entry.home / "run/pool_passwd").read_text().splitlines())
 
-    entry = Entry(PGPOOL_PARAMS_BACKEND_HOSTNAME0="pg", PGPOOL_PARAMS_BACKEND_FLAG0="ALWAYS_PRIMARY",
-                  POSTGRES_USERNAME="ann", POSTGRES_PASSWORD="x", PGPOOL_PCP_USER="admin", PGPOOL_PCP_PASSWORD="b")
+    entry = EntryScript(PGPOOL_PARAMS_BACKEND_HOSTNAME0="pg", PGPOOL_PARAMS_BACKEND_FLAG0="ALWAYS_PRIMARY",
+                        POSTGRES_USERNAME="ann", POSTGRES_PASSWORD="x", PGPOOL_PCP_USER="admin",
+                        PGPOOL_PCP_PASSWORD="b")
     code, output = entry.call("--check-config")
     assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
     assert {"backend_port0": "5432", "sr_check_period": "0"}.items() <= entry.settings().items()
 
 
 def test_unknown_variables_are_reported_except_kubernetes_service_links():
-    entry = Entry(PGPOOL_BACKEND_NODES="0:pg-0", PGPOOL_SR_CHECK_USER="checker", PGPOOL_TIMEOUTS="1",
-                  PGPOOL_STATS_PORT="tcp://10.0.0.1:9719", PGPOOL_STATS_SERVICE_HOST="10.0.0.1",
-                  PGPOOL_STATS_PORT_9719_TCP_ADDR="10.0.0.1")
+    entry = EntryScript(PGPOOL_BACKEND_NODES="0:pg-0", PGPOOL_SR_CHECK_USER="checker", PGPOOL_TIMEOUTS="1",
+                        PGPOOL_STATS_PORT="tcp://10.0.0.1:9719", PGPOOL_STATS_SERVICE_HOST="10.0.0.1",
+                        PGPOOL_STATS_PORT_9719_TCP_ADDR="10.0.0.1")
     code, output = entry.call("--check-config")
     assert code == 0
     assert output.splitlines()[:-1] == ["entrypoint: warning: PGPOOL_TIMEOUTS is not recognized and has no effect"]
@@ -138,13 +140,13 @@ def test_a_missing_or_invalid_variable_is_reported_in_one_line():
             ({**nodes, "PGPOOL_SR_CHECK_USER": "a\nb"}, "contains a line break"),
             ({**nodes, "PGPOOL_POSTGRES_CUSTOM_USERS": "a,b"}, "names 2 users"),
             ({**nodes, "PGPOOL_ENABLE_LDAP": "yes"}, "ldap")):
-        code, output = Entry(**variables).call("--check-config")
+        code, output = EntryScript(**variables).call("--check-config")
         assert code == 1 and words in output and len(output.splitlines()) == 1, output
 
 
 def test_the_node_id_is_found_in_bitnamis_directory():
     with harness.Cluster(0) as cluster:
-        entry = Entry(**bitnami(cluster))
+        entry = EntryScript(**bitnami_variables(cluster))
         directory = entry.home / "opt/bitnami/pgpool/conf"
         directory.mkdir(parents=True)
         (directory / "pgpool_node_id").write_text("0\n")
@@ -153,20 +155,20 @@ def test_the_node_id_is_found_in_bitnamis_directory():
             f"use_watchdog = on\nwd_authkey = 'secret'\nhostname0 = '127.0.0.1'\nwd_port0 = {harness.hold_port()}\n"
             f"pgpool_port0 = {entry.environment['PGPOOL_PORT_NUMBER']}\n")
         entry.environment["PGPOOL_USER_CONF_FILE"] = str(entry.home / "user.conf")
-        with entry.started():
+        with entry.running_proxy():
             assert "host all all all scram-sha-256" in (entry.home / "run/pool_hba.conf").read_text()
 
 
 def test_special_characters_are_preserved_and_readiness_reflects_draining():
     with harness.Cluster(0) as cluster:
-        entry = Entry(**bitnami(cluster), PGPOOL_PARAMS_SYSLOG_IDENT=ODD_TEXT)
+        entry = EntryScript(**bitnami_variables(cluster), PGPOOL_PARAMS_SYSLOG_IDENT=SPECIAL_CHARACTERS)
         port = entry.environment["PGPOOL_PORT_NUMBER"]
         cluster.primary.run("CREATE ROLE \"it's:me\\\" LOGIN")
         assert entry.call("check")[0] == 0
-        with entry.started():
+        with entry.running_proxy():
             client = {"host": "127.0.0.1", "port": port, "user": "it's:me\\", "dbname": "postgres"}
-            with harness.Session(**client, password=ODD_TEXT) as session:
-                assert session.one("PGPOOL SHOW syslog_ident") == ODD_TEXT
+            with harness.Session(**client, password=SPECIAL_CHARACTERS) as session:
+                assert session.one("PGPOOL SHOW syslog_ident") == SPECIAL_CHARACTERS
             with contextlib.suppress(psycopg2.OperationalError):
                 harness.Session(**client, password="x")
                 raise AssertionError("a wrong password has been taken")
@@ -181,17 +183,17 @@ def test_variables_override_mounted_files():
         ports = [harness.hold_port() for _ in range(3)]
         secret = harness.make_directory() / "secret"
         secret.write_text("from a file\n")
-        entry = Entry({"pgpool.conf": f"port = {ports[0]}\nrest_port = {ports[1]}\npcp_port = {ports[2]}\n"
-                                      f"backend_hostname0 = '127.0.0.1'\nbackend_port0 = {cluster.primary.port}\n"
-                                      "max_pool = 1\nchild_max_connections = 77\n"
-                                      "enable_pool_hba = on\nsr_check_user = x\n",
-                       "pool_hba.conf": "host all ann all scram-sha-256\nhost all bob all password\n",
-                       "pool_passwd": "bob:TEXTmounted\n"},
-                      PGPOOL_MAX_POOL=3, PGPOOL_SR_CHECK_USER="postgres", POSTGRES_USERNAME="ann",
-                      POSTGRES_PASSWORD_FILE=secret)
+        entry = EntryScript({"pgpool.conf": f"port = {ports[0]}\nrest_port = {ports[1]}\npcp_port = {ports[2]}\n"
+                                            f"backend_hostname0 = '127.0.0.1'\nbackend_port0 = {cluster.primary.port}\n"
+                                            "max_pool = 1\nchild_max_connections = 77\n"
+                                            "enable_pool_hba = on\nsr_check_user = x\n",
+                             "pool_hba.conf": "host all ann all scram-sha-256\nhost all bob all password\n",
+                             "pool_passwd": "bob:TEXTmounted\n"},
+                            PGPOOL_MAX_POOL=3, PGPOOL_SR_CHECK_USER="postgres", POSTGRES_USERNAME="ann",
+                            POSTGRES_PASSWORD_FILE=secret)
         cluster.primary.run("CREATE ROLE ann LOGIN")
         cluster.primary.run("CREATE ROLE bob LOGIN")
-        with entry.started():
+        with entry.running_proxy():
             for user, password in (("ann", "from a file"), ("bob", "mounted")):
                 with harness.Session(host="127.0.0.1", port=ports[0], user=user, password=password,
                                      dbname="postgres") as session:
@@ -212,25 +214,26 @@ def cluster_with_passwords():
         yield cluster
 
 
-def held_ports() -> dict:
+def port_variables() -> dict:
     return {"PGPOOL_PARAMS_LISTEN_ADDRESSES": "127.0.0.1", "PGPOOL_PARAMS_REST_LISTEN_ADDRESSES": "localhost",
             **{f"PGPOOL_PARAMS_{name}": harness.hold_port() for name in ("PORT", "PCP_PORT", "REST_PORT")}}
 
 
-def official(cluster: harness.Cluster, **changes) -> dict:
+def official_variables(cluster: harness.Cluster, **changes) -> dict:
     """The variables of a deployment of pgpool/pgpool that mounts no pgpool.conf."""
     servers = {}
     for number, flag in enumerate(("ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER", "DISALLOW_TO_FAILOVER")):
         for name, value in (("HOSTNAME", "127.0.0.1"), ("PORT", cluster.servers[number].port), ("WEIGHT", number),
                             ("FLAG", flag)):
             servers[f"PGPOOL_PARAMS_BACKEND_{name}{number}"] = value
-    return {**held_ports(), **servers, **PGPOOL_IMAGE_USER, **changes}
+    return {**port_variables(), **servers, **PGPOOL_IMAGE_USER, **changes}
 
 
-def chart(cluster: harness.Cluster, **changes) -> dict:
+def chart_variables(cluster: harness.Cluster, **changes) -> dict:
     """The variables that Bitnami's chart postgresql-ha sets by default. The standby gets all reads."""
     nodes = "".join(f"{number}:127.0.0.1:{server.port}:{number}," for number, server in enumerate(cluster.servers))
-    return {**held_ports(), "BITNAMI_DEBUG": "false", "PGPOOL_BACKEND_NODES": nodes, "PGPOOL_SR_CHECK_USER": "checker",
+    return {**port_variables(), "BITNAMI_DEBUG": "false", "PGPOOL_BACKEND_NODES": nodes,
+            "PGPOOL_SR_CHECK_USER": "checker",
             "PGPOOL_SR_CHECK_PASSWORD": "checker-secret", "PGPOOL_SR_CHECK_DATABASE": "postgres",
             "PGPOOL_POSTGRES_USERNAME": "ann", "PGPOOL_POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_LDAP": "no",
             "PGPOOL_ADMIN_USERNAME": "admin", "PGPOOL_ADMIN_PASSWORD": "a", "PGPOOL_ENABLE_LOAD_BALANCING": "yes",
@@ -240,12 +243,12 @@ def chart(cluster: harness.Cluster, **changes) -> dict:
             "PGPOOL_CHILD_LIFE_TIME": "", "PGPOOL_HEALTH_CHECK_PSQL_TIMEOUT": "6", **changes}
 
 
-def log_in(entry: Entry, user: str, **changes) -> harness.Session:
+def log_in(entry: EntryScript, user: str, **changes) -> harness.Session:
     return harness.Session(**{"host": "127.0.0.1", "port": entry.environment["PGPOOL_PARAMS_PORT"], "user": user,
                               "password": f"{user}-secret", "dbname": "postgres", **changes})
 
 
-def refusal(entry: Entry, user: str, **changes) -> str:
+def login_error(entry: EntryScript, user: str, **changes) -> str:
     try:
         log_in(entry, user, **changes).close()
     except psycopg2.OperationalError as error:
@@ -253,7 +256,7 @@ def refusal(entry: Entry, user: str, **changes) -> str:
     raise AssertionError(f"{user} has logged in with {changes}")
 
 
-def wait_for_balancing(entry: Entry, user: str, **changes) -> None:
+def wait_for_balancing(entry: EntryScript, user: str, **changes) -> None:
     def reads_on_standby() -> bool:
         with log_in(entry, user, **changes) as session:
             return session.one("SELECT inet_server_port()") != int(entry.settings()["backend_port0"])
@@ -262,14 +265,14 @@ def wait_for_balancing(entry: Entry, user: str, **changes) -> None:
 
 def test_the_official_variables_generate_a_certificate_and_require_tls():
     with cluster_with_passwords() as cluster:
-        entry = Entry(**official(cluster, PGPOOL_PARAMS_SSL="on", PGPOOL_PARAMS_ENABLE_POOL_HBA="on",
-                                 OTHER_APP_USERNAME="bob", OTHER_APP_PASSWORD="bob-secret"))
+        entry = EntryScript(**official_variables(cluster, PGPOOL_PARAMS_SSL="on", PGPOOL_PARAMS_ENABLE_POOL_HBA="on",
+                                                 OTHER_APP_USERNAME="bob", OTHER_APP_PASSWORD="bob-secret"))
         (entry.home / "run/pgpool").mkdir()
-        with entry.started():
+        with entry.running_proxy():
             wait_for_balancing(entry, "ann", sslmode="require")
-            assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
-            assert "password" in refusal(entry, "ann", password="x")
-            assert "password" in refusal(entry, "bob")
+            assert "pool_hba.conf" in login_error(entry, "ann", sslmode="disable")
+            assert "password" in login_error(entry, "ann", password="x")
+            assert "password" in login_error(entry, "bob")
             with log_in(entry, "ann", host=f"{entry.home}/run/pgpool") as session:
                 for name, value in (("num_init_children", "32"), ("failover_on_backend_error", "off")):
                     assert session.one(f"PGPOOL SHOW {name}") == value
@@ -281,42 +284,43 @@ def test_the_official_config_map_takes_a_mounted_certificate():
     issued = authority.issue("pgpool", "IP:127.0.0.1")
     sockets = harness.make_directory() / "pgpool"
     with cluster_with_passwords() as cluster:
-        entry = Entry({"pgpool.conf": f"socket_dir = '{sockets}'\npcp_socket_dir = '{sockets}'\n"
-                                      f"backend_hostname0 = '127.0.0.1'\nbackend_port0 = {cluster.primary.port}\n"
-                                      "backend_flag0 = 'ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER'\nsr_check_period = 0\n"
-                                      "include = 'more.conf'\nssl_prefer_server_ciphers = off\nenable_pool_hba = on",
-                       "more.conf": "ssl = on"},
-                      **held_ports(), **PGPOOL_IMAGE_USER)
+        entry = EntryScript(
+            {"pgpool.conf": f"socket_dir = '{sockets}'\npcp_socket_dir = '{sockets}'\n"
+                            f"backend_hostname0 = '127.0.0.1'\nbackend_port0 = {cluster.primary.port}\n"
+                            "backend_flag0 = 'ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER'\nsr_check_period = 0\n"
+                            "include = 'more.conf'\nssl_prefer_server_ciphers = off\nenable_pool_hba = on",
+             "more.conf": "ssl = on"},
+            **port_variables(), **PGPOOL_IMAGE_USER)
         (entry.home / "mounted/tls").mkdir()
         for name, origin in (("tls.crt", issued.certificate), ("tls.key", issued.key)):
             shutil.copyfile(origin, entry.home / "mounted/tls" / name)
             (entry.home / "mounted/tls" / name).chmod(0o644)  # as Kubernetes mounts a secret
-        with entry.started():
+        with entry.running_proxy():
             log_in(entry, "ann", sslmode="verify-full", sslrootcert=authority.root).close()
             log_in(entry, "ann", host=sockets).close()
-            assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
+            assert "pool_hba.conf" in login_error(entry, "ann", sslmode="disable")
 
 
 def test_without_pool_passwd_the_official_variables_ask_for_the_password_over_tls():
     with cluster_with_passwords() as cluster:
-        variables = official(cluster, PGPOOL_ENABLE_POOL_PASSWD="false")
-        entry = Entry(**variables)
-        with entry.started():
+        variables = official_variables(cluster, PGPOOL_ENABLE_POOL_PASSWD="false")
+        entry = EntryScript(**variables)
+        with entry.running_proxy():
             wait_for_balancing(entry, "bob", sslmode="require")
-            assert "password" in refusal(entry, "bob", password="x")
-            assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
+            assert "password" in login_error(entry, "bob", password="x")
+            assert "pool_hba.conf" in login_error(entry, "ann", sslmode="disable")
             assert (entry.home / "run/pool_passwd").read_text() == ""
-        code, output = Entry({"pool_hba.conf": "host all all all password\n"}, **variables).call("--check-config")
+        code, output = EntryScript({"pool_hba.conf": "host all all all password\n"}, **variables).call("--check-config")
         assert code == 1 and "hostssl" in output, output
 
 
 def test_the_defaults_of_bitnamis_chart_accept_31_clients():
     with cluster_with_passwords() as cluster:
-        entry = Entry(**chart(cluster))
-        with entry.started(), contextlib.ExitStack() as stack:
+        entry = EntryScript(**chart_variables(cluster))
+        with entry.running_proxy(), contextlib.ExitStack() as stack:
             clients = [stack.enter_context(log_in(entry, "ann")) for _ in range(31)]
             assert [each.one("SELECT 1") for each in clients] == [1] * 31
-            assert "too many clients" in refusal(entry, "ann")
+            assert "too many clients" in login_error(entry, "ann")
             wanted = {"max_pool": "15", "health_check_period": "30", "health_check_max_retries": "5",
                       "failover_on_backend_error": "0"}
             assert wanted.items() <= {row[:2] for row in clients[0].rows("SHOW POOL_STATUS")}
@@ -325,7 +329,7 @@ def test_the_defaults_of_bitnamis_chart_accept_31_clients():
 
 def test_the_probes_of_the_chart_succeed_where_only_its_volumes_are_writable():
     with cluster_with_passwords() as cluster:
-        entry = Entry(**chart(cluster), RUNTIME_DIRECTORY="", STATE_DIRECTORY="")
+        entry = EntryScript(**chart_variables(cluster), RUNTIME_DIRECTORY="", STATE_DIRECTORY="")
         sockets, logs = (entry.home / "opt/bitnami/pgpool" / name for name in ("tmp", "logs"))
         for directory in (sockets, logs, entry.home / "tmp"):
             directory.mkdir(parents=True)
@@ -336,7 +340,7 @@ def test_the_probes_of_the_chart_succeed_where_only_its_volumes_are_writable():
             done = subprocess.run([probe], env=entry.environment, capture_output=True, timeout=harness.WAIT_LIMIT)
             return done.returncode == 0
 
-        with entry.started():
+        with entry.running_proxy():
             assert is_healthy()
             with log_in(entry, "ann", host=sockets, password="") as session:  # empty where the password is in a file
                 assert session.one("SELECT 1") == 1
@@ -352,8 +356,8 @@ def test_the_entry_script_runs_as_a_user_without_a_name():
     """Bitnami's chart sets a user ID that is not in the image's /etc/passwd."""
     if os.geteuid() != 0:
         raise Skip("only root can become another user")
-    entry = Entry(PGPOOL_BACKEND_NODES="0:pg", PGPOOL_SR_CHECK_USER="checker", PGPOOL_ADMIN_USERNAME="admin",
-                  PGPOOL_ADMIN_PASSWORD="a")
+    entry = EntryScript(PGPOOL_BACKEND_NODES="0:pg", PGPOOL_SR_CHECK_USER="checker", PGPOOL_ADMIN_USERNAME="admin",
+                        PGPOOL_ADMIN_PASSWORD="a")
     (entry.home / "bin/pgtorii").unlink()
     for program, name in ((Gate.program, "pgtorii"), (ENTRY_POINT, "entrypoint")):
         shutil.copy(program, entry.home / "bin" / name)  # that user may be unable to read the source tree
@@ -366,28 +370,28 @@ def test_the_entry_script_runs_as_a_user_without_a_name():
 
 def test_bitnamis_variables_accept_only_the_users_that_its_image_accepts():
     with cluster_with_passwords() as cluster:
-        entry = Entry(**chart(cluster, REPMGR_USERNAME="bob", REPMGR_PASSWORD="bob-secret"))
-        with entry.started():
-            assert "password" in refusal(entry, "checker")
-            assert "password" in refusal(entry, "bob")
+        entry = EntryScript(**chart_variables(cluster, REPMGR_USERNAME="bob", REPMGR_PASSWORD="bob-secret"))
+        with entry.running_proxy():
+            assert "password" in login_error(entry, "checker")
+            assert "password" in login_error(entry, "bob")
 
 
 def test_bitnamis_trust_method_excludes_the_administrator():
     with cluster_with_passwords() as cluster:
-        entry = Entry(**chart(cluster, PGPOOL_AUTHENTICATION_METHOD="trust"))
-        with entry.started():
-            assert "password" in refusal(entry, "ann", password="x")
-            assert "password" in refusal(entry, "checker", password="x")
+        entry = EntryScript(**chart_variables(cluster, PGPOOL_AUTHENTICATION_METHOD="trust"))
+        with entry.running_proxy():
+            assert "password" in login_error(entry, "ann", password="x")
+            assert "password" in login_error(entry, "checker", password="x")
             for user in ("ann", "bob"):
                 log_in(entry, user).close()
 
 
 def test_without_pool_hba_bitnamis_variables_balance_unlisted_users():
     with cluster_with_passwords() as cluster:
-        entry = Entry(**chart(cluster, PGPOOL_ENABLE_POOL_HBA="no"))
-        with entry.started():
+        entry = EntryScript(**chart_variables(cluster, PGPOOL_ENABLE_POOL_HBA="no"))
+        with entry.running_proxy():
             wait_for_balancing(entry, "bob")
-            assert "password" in refusal(entry, "bob", password="x")
+            assert "password" in login_error(entry, "bob", password="x")
 
 
 def test_bitnamis_variables_accept_a_readable_key_and_a_password_file_and_discard_the_status():
@@ -397,10 +401,10 @@ def test_bitnamis_variables_accept_a_readable_key_and_a_password_file_and_discar
     passwords = harness.make_directory() / "passwords"
     passwords.write_text("bob:TEXTbob-secret\n")
     with cluster_with_passwords() as cluster:
-        entry = Entry(**chart(cluster, PGPOOL_ENABLE_TLS="yes", PGPOOL_TLS_CERT_FILE=issued.certificate,
-                              PGPOOL_TLS_KEY_FILE=issued.key, PGPOOL_PASSWD_FILE=passwords))
+        entry = EntryScript(**chart_variables(cluster, PGPOOL_ENABLE_TLS="yes", PGPOOL_TLS_CERT_FILE=issued.certificate,
+                                              PGPOOL_TLS_KEY_FILE=issued.key, PGPOOL_PASSWD_FILE=passwords))
         (entry.home / "state/pgpool_status").write_text("up\ndown a\n")
-        with entry.started():
+        with entry.running_proxy():
             wait_for_balancing(entry, "bob", sslmode="verify-full", sslrootcert=authority.root)
             log_in(entry, "ann", sslmode="disable").close()
 
@@ -411,9 +415,9 @@ def test_unsupported_values_and_init_scripts_are_reported():
     for variables, name, value in ((nodes, "PGPOOL_AUTHENTICATION_METHOD", "password"),
                                    (nodes, "PGPOOL_ENABLE_POOL_PASSWD", "no"),
                                    (server, "PGPOOL_PASSWORD_ENCRYPTION_METHOD", "trust")):
-        code, output = Entry(**{**variables, name: value}).call("--check-config")
+        code, output = EntryScript(**{**variables, name: value}).call("--check-config")
         assert code == 1 and name in output and len(output.splitlines()) == 1, output
-    entry = Entry(**nodes)
+    entry = EntryScript(**nodes)
     (entry.home / "docker-entrypoint-initdb.d").mkdir()
     (entry.home / "docker-entrypoint-initdb.d/rules.sh").touch()
     assert "are not run" in entry.call("--check-config")[1]
@@ -428,15 +432,15 @@ def test_commands_in_the_container_need_no_options():
             conf = "enable_pool_hba = on\nnum_init_children = 4\n"
             volume = SecretVolume({"pgpool.conf": conf, "pool_hba.conf": "host all ann all scram-sha-256\n",
                                    "pool_passwd": "checker:TEXTchecker-secret\n"})
-            entry = Entry(**official(cluster, PGPOOL_SR_CHECK_USER="checker", PGPOOL_AES_KEY="key"),
-                          RUNTIME_DIRECTORY="", PGPOOL_CONF_VOLUME=volume.directory)
+            entry = EntryScript(**official_variables(cluster, PGPOOL_SR_CHECK_USER="checker", PGPOOL_AES_KEY="key"),
+                                RUNTIME_DIRECTORY="", PGPOOL_CONF_VOLUME=volume.directory)
             (entry.home / writable).mkdir()
-            with entry.started():
+            with entry.running_proxy():
                 assert entry.call("check")[0] == 0  # must not change the files of the running process
                 for command in ("status", "check", "route"):
                     code, output = entry.execute(command)
                     assert code == 0 and "already in use" not in output, output
-                assert "pool_hba.conf" in refusal(entry, "bob")
+                assert "pool_hba.conf" in login_error(entry, "bob")
                 encrypted = entry.execute("passwd", "-u", "bob", "bob-secret")[1].split()[-1]
                 volume.update({"pgpool.conf": f"{conf}max_client_connections = 777\n",
                                "pool_hba.conf": "host all all all scram-sha-256\n",
@@ -459,24 +463,24 @@ def test_changed_secrets_take_effect_in_the_container():
         ("POSTGRES_PASSWORD", "ann"), ("SR_CHECK_PASSWORD", "checker"), ("ADMIN_PASSWORD", "admin"),
         ("PARAMS_REST_ACT_TOKEN", "token"), ("TLS_CERT", "tls.crt"), ("TLS_KEY", "tls.key"))}
     with cluster_with_passwords() as cluster:
-        entry = Entry(**chart(cluster, PGPOOL_ENABLE_TLS="yes", PGPOOL_PARAMS_SECRET_CHECK_PERIOD=1,
-                              PGPOOL_SR_CHECK_PERIOD=1, **files))
-        with entry.started(), log_in(entry, "ann") as session:
+        entry = EntryScript(**chart_variables(cluster, PGPOOL_ENABLE_TLS="yes", PGPOOL_PARAMS_SECRET_CHECK_PERIOD=1,
+                                              PGPOOL_SR_CHECK_PERIOD=1, **files))
+        with entry.running_proxy(), log_in(entry, "ann") as session:
             volume.update({"ann": ""})
             entry.log.wait_for("(?s)problem secret_refresh_failed.*ann is empty")
             log_in(entry, "ann").close()
 
-            quoted = ODD_TEXT.replace("'", "''")
+            quoted = SPECIAL_CHARACTERS.replace("'", "''")
             cluster.run(f"ALTER ROLE ann PASSWORD 'new'; ALTER ROLE checker PASSWORD '{quoted}'")
             cluster.primary.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'checker'")
             entry.log.wait_for("problem sr_check_login_failed on node 0")
-            volume.update({"ann": "new", "checker": ODD_TEXT, "admin": "b", "token": "new",
+            volume.update({"ann": "new", "checker": SPECIAL_CHARACTERS, "admin": "b", "token": "new",
                            "tls.crt": second.certificate.read_text(), "tls.key": second.key.read_text()})
             for line in ("reloaded changed files: .*pool_passwd", "reloaded changed files: .*tls.key",
                          "sr_check_login_failed on node 0.* is resolved", "secret_refresh_failed is resolved"):
                 entry.log.wait_for(line)
             log_in(entry, "ann", password="new").close()
-            assert "password" in refusal(entry, "ann")
+            assert "password" in login_error(entry, "ann")
             assert served_certificate(int(entry.environment["PGPOOL_PARAMS_PORT"])) == second.certificate.read_text()
             assert (entry.home / "run/pcp.conf").read_text() == f"admin:{hashlib.md5(b'b').hexdigest()}\n"
             assert "rest_act_token = 'new'" in (entry.home / "run/.secrets.conf").read_text()
@@ -488,8 +492,8 @@ def test_changed_secrets_take_effect_in_the_container():
 def test_a_secret_that_was_deleted_after_use_does_not_prevent_a_reload():
     secret = harness.make_directory() / "secret"
     for variables, status in (({}, 0), ({"PGPOOL_PARAMS_SECRET_CHECK_PERIOD": 5}, 1)):
-        entry = Entry(PGPOOL_PARAMS_BACKEND_HOSTNAME0="127.0.0.1", POSTGRES_USERNAME="ann",
-                      POSTGRES_PASSWORD_FILE=secret, **variables)
+        entry = EntryScript(PGPOOL_PARAMS_BACKEND_HOSTNAME0="127.0.0.1", POSTGRES_USERNAME="ann",
+                            POSTGRES_PASSWORD_FILE=secret, **variables)
         for password, action in (("first", "--check-config"), ("second", "refresh")):
             secret.write_text(password)
             assert entry.call(action)[0] == 0
@@ -499,22 +503,22 @@ def test_a_secret_that_was_deleted_after_use_does_not_prevent_a_reload():
 
 
 def test_discovery_needs_no_configured_backend():
-    entry = Entry(PGPOOL_PARAMS_BACKEND_DISCOVERY="patroni", PGPOOL_PARAMS_CLUSTER_MANAGER="patroni",
-                  PGPOOL_PARAMS_PATRONI_URLS=f"http://127.0.0.1:{harness.hold_port()}", **PGPOOL_IMAGE_USER)
+    entry = EntryScript(PGPOOL_PARAMS_BACKEND_DISCOVERY="patroni", PGPOOL_PARAMS_CLUSTER_MANAGER="patroni",
+                        PGPOOL_PARAMS_PATRONI_URLS=f"http://127.0.0.1:{harness.hold_port()}", **PGPOOL_IMAGE_USER)
     code, output = entry.call("--check-config")
     assert code == 0 and "sr_check_period" not in entry.settings(), output
 
 
 # Kubernetes and Aurora ------------------------------------------------------------------------------------------------
 
-def objects() -> dict[str, dict]:
+def kubernetes_objects() -> dict[str, dict]:
     """Returns the objects in packaging/kubernetes, by kind."""
     texts = [path.read_text() for path in (PACKAGING / "kubernetes").glob("*.yaml")]
     return {each["kind"]: each for text in texts for each in yaml.safe_load_all(text)}
 
 
 def test_the_kubernetes_objects_are_consistent():
-    by_kind = objects()
+    by_kind = kubernetes_objects()
     assert set(by_kind) == {"ConfigMap", "Deployment", "Service", "PodDisruptionBudget", "ServiceMonitor"}
     assert [find_unknown(each, kind, kind) for kind, each in by_kind.items()] == [[]] * len(by_kind)
     pod = by_kind["Deployment"]["spec"]["template"]
@@ -534,7 +538,7 @@ def test_the_kubernetes_objects_are_consistent():
     secret = harness.make_directory() / "secret"
     secret.write_text("x")
     secrets = {each["name"]: secret for each in container["env"]}
-    code, output = Entry(by_kind["ConfigMap"]["data"], **secrets).call("--check-config")
+    code, output = EntryScript(by_kind["ConfigMap"]["data"], **secrets).call("--check-config")
     assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
 
 
@@ -552,7 +556,8 @@ def test_the_configuration_for_aurora_is_valid():
 
 def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
     """The writer endpoint moves to the promoted server, and the reader endpoint to another standby."""
-    texts = [objects()["ConfigMap"]["data"]["pgpool.conf"], (PACKAGING / "aurora/reader-endpoint.conf").read_text()]
+    texts = [kubernetes_objects()["ConfigMap"]["data"]["pgpool.conf"],
+             (PACKAGING / "aurora/reader-endpoint.conf").read_text()]
     for text in texts:
         with harness.Cluster(2) as cluster, Relay() as writer, Relay() as reader:
             first, second, third = (server.port for server in cluster.servers)
@@ -561,12 +566,12 @@ def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
             changes = "".join(f"{name} = {port}\n" for name, port in ports.items())
             changes += "catalog_wait_timeout = '60s'\n"  # after this timeout, a read would go to the primary
             changes += "peer_hosts = ''\n"
-            entry = Entry({"pgpool.conf": f"{text}\nbackend_ssl_mode = disable\n{changes}"
-                                          "backend_hostname0 = '127.0.0.1'\nbackend_hostname1 = '127.0.0.1'\n"
-                                          f"backend_port0 = {writer.port}\nbackend_port1 = {reader.port}\n"},
-                          PGPOOL_HEALTH_CHECK_USER="postgres", PGPOOL_HEALTH_CHECK_PASSWORD="x")
-            with entry.started(), harness.Session(host="127.0.0.1", port=ports["port"], user="postgres", password="x",
-                                                  dbname="postgres") as session:
+            entry = EntryScript({"pgpool.conf": f"{text}\nbackend_ssl_mode = disable\n{changes}"
+                                                "backend_hostname0 = '127.0.0.1'\nbackend_hostname1 = '127.0.0.1'\n"
+                                                f"backend_port0 = {writer.port}\nbackend_port1 = {reader.port}\n"},
+                                PGPOOL_HEALTH_CHECK_USER="postgres", PGPOOL_HEALTH_CHECK_PASSWORD="x")
+            with entry.running_proxy(), harness.Session(host="127.0.0.1", port=ports["port"], user="postgres",
+                                                        password="x", dbname="postgres") as session:
                 session.run("CREATE TABLE t (i int)")
                 cluster.wait_for_replay()
                 assert session.one("SELECT inet_server_port() FROM (SELECT count(*) FROM t) AS t") == second
@@ -585,11 +590,11 @@ def test_the_image_can_be_configured_by_variables_or_mounted_files():
     builder.make_image()
     with harness.Cluster(1) as cluster:
         cluster.run("CREATE ROLE \"it's:me\\\" LOGIN")
-        variables = bitnami(cluster)
+        variables = bitnami_variables(cluster)
         with builder.running(**variables) as name:
             shown = subprocess.run(["psql", "-XAt", "-h", "127.0.0.1", "-p", str(variables["PGPOOL_PORT_NUMBER"]), "-U",
                                     "it's:me\\", "-c", "SHOW POOL_NODES", "postgres"], check=True, text=True,
-                                   stdout=subprocess.PIPE, env={**os.environ, "PGPASSWORD": ODD_TEXT}).stdout
+                                   stdout=subprocess.PIPE, env={**os.environ, "PGPASSWORD": SPECIAL_CHARACTERS}).stdout
             assert len(shown.splitlines()) == 2
             builder.check_health(name)
             builder.call("run", "--isolation", "chroot", name, "--", "/opt/bitnami/scripts/pgpool/healthcheck.sh")

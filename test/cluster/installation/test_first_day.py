@@ -20,7 +20,7 @@ from login_burst import Burst
 STANDBYS = 2
 PASSWORDS = {"boss": "b o'ss", "alice": "wonderland", "watcher": "watches"}
 RUN_AS = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
-BACKEND_QUERY = "SELECT inet_server_port(), pg_backend_pid() + 0"  # the server process, not the session ID
+BACKEND_QUERY = "SELECT inet_server_port(), pg_backend_pid() + 0"  # "+ 0" gets the server's PID, not pgtorii's own ID
 
 
 def prepare(cluster):
@@ -39,7 +39,7 @@ def prepare(cluster):
     (cluster.installed / "pcp_node_count").symlink_to("pgtorii")
 
 
-class User:
+class UnprivilegedUser:
     """An unprivileged operating system user with a home directory."""
 
     def __init__(self, cluster):
@@ -65,7 +65,7 @@ class User:
     def write(self, name: str, text: str) -> None:
         self.run(f"umask 077; cat > {name}", text)
 
-    def move_to_held_ports(self, directory: str) -> None:
+    def use_reserved_ports(self, directory: str) -> None:
         """init chooses ports for PCP and REST that are free, but another test may take them."""
         text = (self.home / directory / "pgpool.conf").read_text()
         for port in re.findall(r"^(?:pcp|rest)_port = (\d+)", text, re.MULTILINE):
@@ -85,7 +85,7 @@ class User:
         self.write("pcp.conf", "")
 
     @contextlib.contextmanager
-    def served(self, command: str = "pgtorii -n -f pgpool.conf"):
+    def running_proxy(self, command: str = "pgtorii -n -f pgpool.conf"):
         log = harness.LogFile(harness.make_directory() / "log")
         as_user = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "--pdeathsig=KILL"]
         process = harness.start_process(
@@ -108,47 +108,47 @@ class User:
         return harness.Session(**{"host": "127.0.0.1", "port": self.port, "user": user, "password": PASSWORDS[user],
                                   "dbname": "postgres", **changes})
 
-    def refusal(self, **changes) -> str:
+    def login_error(self, **changes) -> str:
         try:
             self.session(**changes).close()
         except psycopg2.OperationalError as error:
             return str(error)
         raise AssertionError(f"the client was let in: {changes}")
 
-    def is_pooled_and_balanced(self, **changes) -> None:
+    def wait_for_pooling_and_balancing(self, **changes) -> None:
         """Waits until sessions have reached both standbys and have reused a server connection."""
         seen = []
 
-        def probe() -> bool:
+        def is_reused_and_balanced() -> bool:
             with self.session(**changes) as client:
                 seen.extend(client.rows(BACKEND_QUERY))
             ports = {port for port, _ in seen}
             return ports >= {each.port for each in self.cluster.standbys} and len(set(seen)) < len(seen)
-        harness.wait_until(probe, "sessions are pooled and balanced")
+        harness.wait_until(is_reused_and_balanced, "sessions are pooled and balanced")
 
 
-def commands_in(output: str) -> list[str]:
+def suggested_commands(output: str) -> list[str]:
     return re.findall(r"^    ((?:psql|pgtorii) .*)$", output, re.MULTILINE)
 
 
 def test_init_sets_up_pooling_and_balancing_for_a_stock_cluster(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     output = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PASSWORDS["boss"] + "\n")
     assert "0 errors, 0 warnings" in output and "CREATE ROLE pgtorii" in output and "WARNING" not in output, output
-    start, connect = commands_in(output)
+    start, connect = suggested_commands(output)
     files = user.home / "gate"
     assert all(PASSWORDS["boss"] not in each.read_text() for each in files.iterdir())
     assert {each.name for each in files.iterdir() if each.stat().st_mode & 0o077} == {
         "pgpool.conf", "pool_hba.conf", "server.crt"}
-    user.move_to_held_ports("gate")
-    with user.served(start) as log:
+    user.use_reserved_ports("gate")
+    with user.running_proxy(start) as log:
         assert user.run(f"{connect} -Atc 'SELECT current_user'", PGPASSWORD=PASSWORDS["boss"]) == "boss\n"
-        user.is_pooled_and_balanced(sslmode="verify-full", sslrootcert=str(files / "server.crt"),
-                                    channel_binding="require")
+        user.wait_for_pooling_and_balancing(sslmode="verify-full", sslrootcert=str(files / "server.crt"),
+                                            channel_binding="require")
         with user.session() as client:
             assert client.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") == cluster.primary.port
             assert client.rows("SHOW POOL_PINS") == []
-        assert "password authentication failed" in user.refusal(password="wrong")
+        assert "password authentication failed" in user.login_error(password="wrong")
         pcp_port = re.search(r"pcp_port = (\d+)", (files / "pgpool.conf").read_text())[1]
         assert user.run(f"pcp_node_count -h localhost -p {pcp_port} -U admin -w",
                         PCPPASSFILE=str(files / "pcppass")) == "3\n"
@@ -158,24 +158,25 @@ def test_init_sets_up_pooling_and_balancing_for_a_stock_cluster(cluster):
 def test_without_a_superuser_clients_log_in_and_are_balanced(cluster):
     cluster.run("CREATE ROLE managed LOGIN CREATEROLE PASSWORD 'cloud'; GRANT pg_monitor TO managed WITH ADMIN OPTION")
     for option in ("", "--apply"):
-        user = User(cluster)
+        user = UnprivilegedUser(cluster)
         output = user.run(f"pgtorii init {option} -p {user.port} '{user.conninfo} user=managed'", PGPASSWORD="cloud")
-        user.move_to_held_ports(".")
+        user.use_reserved_ports(".")
         if not option:
-            user.run(commands_in(output)[0], PGPASSWORD="cloud")
+            user.run(suggested_commands(output)[0], PGPASSWORD="cloud")
             cluster.wait_for_replay()
         assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
-        with user.served():
-            user.is_pooled_and_balanced(sslmode="require")
-            assert "password authentication failed" in user.refusal(password="wrong")
+        with user.running_proxy():
+            user.wait_for_pooling_and_balancing(sslmode="require")
+            assert "password authentication failed" in user.login_error(password="wrong")
 
 
 def test_one_application_can_use_all_sessions_that_init_announces(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     output = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PGPASSWORD=PASSWORDS["boss"])
     assert "will serve 81 sessions at a time" in output, output
-    user.move_to_held_ports("gate")
-    with user.served(commands_in(output)[0]), Burst(user.port) as burst, contextlib.ExitStack() as sessions:
+    user.use_reserved_ports("gate")
+    with user.running_proxy(suggested_commands(output)[0]), Burst(user.port) as burst, \
+            contextlib.ExitStack() as sessions:
         mark = cluster.primary.log.mark()
         burst.connect(500, "alice", PASSWORDS["alice"])
         assert burst.finish() == {"served": 500}, burst.results
@@ -186,7 +187,7 @@ def test_one_application_can_use_all_sessions_that_init_announces(cluster):
 
 
 def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     user.write(".pgpass", f"127.0.0.1:*:postgres:boss:{PASSWORDS['boss']}\n")
     roles = "SELECT array_agg(rolname || coalesce(rolpassword, '') ORDER BY oid) FROM pg_authid"
     cluster.run("CREATE SCHEMA IF NOT EXISTS pgtorii")
@@ -197,19 +198,19 @@ def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(clus
     output = user.run(f"pgtorii init --port {user.port} '{uri}'")
     assert cluster.primary.one(roles) == before and "CREATE ROLE pgtorii_" in output, output
     assert "backend_ssl_mode = verify-full" in (user.home / "pgpool.conf").read_text().replace("'", "")
-    user.move_to_held_ports(".")
-    apply, check, start, _ = commands_in(output)
+    user.use_reserved_ports(".")
+    apply, check, start, _ = suggested_commands(output)
     assert user.call(check).returncode == 1
     user.run(apply, PGPASSFILE=str(user.home / ".pgpass"))  # libpq 13 does not look at HOME
     cluster.wait_for_replay()
     assert "0 errors, 0 warnings" in user.run(check)
     assert cluster.primary.one(roles)[:len(before)] == before
-    with user.served(start):
-        user.is_pooled_and_balanced()
+    with user.running_proxy(start):
+        user.wait_for_pooling_and_balancing()
 
 
 def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     standby = f"host=127.0.0.1 port={cluster.standbys[0].port} user=boss"
     for arguments, password, words in (
             (f"'{user.conninfo}'", "wrong", "password authentication failed"),
@@ -232,7 +233,7 @@ def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
 
 
 def test_authentication_files_beside_the_configuration_are_used_and_reported(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     user.write_conf(enable_pool_hba="on")
     user.write("pool_hba.conf", "host all all all scram-sha-256\n")
     user.write("pool_passwd", "alice:TEXTwonderland\n")
@@ -240,19 +241,19 @@ def test_authentication_files_beside_the_configuration_are_used_and_reported(clu
     names = [str(user.home / each) for each in ("pool_hba.conf", "pool_passwd", "pcp.conf")]
     output = user.run("pgtorii check -f pgpool.conf")
     assert "0 errors, 0 warnings" in output and all(each in output for each in names), output
-    with user.served() as log:
-        assert "password authentication failed" in user.refusal(password="wrong")
+    with user.running_proxy() as log:
+        assert "password authentication failed" in user.login_error(password="wrong")
         assert f"authentication uses {', '.join(names)}" in log.since()
     unused = f"{names[0]}: warning: file is not used, because -a specifies {user.home}/other.conf"
     assert unused in user.run("pgtorii check -f pgpool.conf -a other.conf")
-    with user.served("pgtorii -n -f pgpool.conf -a other.conf") as log:
+    with user.running_proxy("pgtorii -n -f pgpool.conf -a other.conf") as log:
         assert unused in log.since()
     user.write_conf()
     assert f"{names[0]}: warning: enable_pool_hba is off" in user.run("pgtorii check -f pgpool.conf")
 
 
 def test_the_hints_about_passwords_work_as_printed(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     user.write_conf(sr_check_password=None, enable_pool_hba="on")
     user.write("pool_hba.conf", "host all all all scram-sha-256\n")
     output = user.call("pgtorii check -f pgpool.conf").stdout
@@ -262,8 +263,8 @@ def test_the_hints_about_passwords_work_as_printed(cluster):
     for form in ("", " --scram"):
         user.run(re.search(r"for each user: (.*)", output)[1].replace("NAME", "alice") + form, "wonderland\n")
         assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
-        with user.served():
-            user.is_pooled_and_balanced()
+        with user.running_proxy():
+            user.wait_for_pooling_and_balancing()
     assert "password authentication failed on node" in user.call("pgtorii passwd --scram -m -u alice -f pgpool.conf",
                                                                  "wrong\n").stdout
     assert "alice:SCRAM-SHA-256$" in (user.home / "pool_passwd").read_text()
@@ -273,9 +274,9 @@ def test_the_hints_about_passwords_work_as_printed(cluster):
 
 
 def test_a_session_with_an_unknown_password_reports_why_it_is_not_pooled(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     user.write_conf()
-    with user.served() as log, user.session(channel_binding="disable") as client:
+    with user.running_proxy() as log, user.session(channel_binding="disable") as client:
         log.wait_for('session of user "alice" is neither pooled nor balanced')
         for _ in range(2):
             (pin,) = client.rows("SHOW POOL_PINS")
@@ -290,7 +291,7 @@ def test_a_session_with_an_unknown_password_reports_why_it_is_not_pooled(cluster
 
 
 def test_check_reports_the_errors_that_prevent_a_start(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     unwritable = "/proc/1"
     watchdog = {"use_watchdog": "on", "hostname0": "localhost", "wd_port0": harness.hold_port(), "pgpool_port0": 9999}
     with socket.create_server(("127.0.0.1", harness.hold_port())) as taken:
@@ -311,18 +312,18 @@ def test_check_reports_the_errors_that_prevent_a_start(cluster):
 
 
 def test_the_hints_about_paths_lead_to_a_start(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     user.write_conf(pid_file_name="/proc/1/pid", unix_socket_directories="/proc/1", work_dir="/proc/1")
     lines = re.findall(r"hint: Set (\w+ = '.*?')", user.call("pgtorii check -f pgpool.conf").stdout)
     assert len(lines) == 3, lines
     user.run("cat >> pgpool.conf", "\n".join(lines) + "\n")
     user.run("pgtorii check -f pgpool.conf")
-    with user.served():
+    with user.running_proxy():
         assert Path(f"/tmp/.s.PGSQL.{user.port}").exists()
 
 
 def test_the_hints_do_not_propose_a_directory_that_is_read_only(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     user.write_conf(pid_file_name="pid")
     user.run("chmod a-w .")
     output = user.call("pgtorii check -f pgpool.conf").stdout
@@ -331,8 +332,8 @@ def test_the_hints_do_not_propose_a_directory_that_is_read_only(cluster):
 
 
 def test_a_socket_directory_may_be_named_twice(cluster):
-    user = User(cluster)
+    user = UnprivilegedUser(cluster)
     user.write_conf(unix_socket_directories=f"{user.home},{user.home}/.")
     user.run("pgtorii check -f pgpool.conf")
-    with user.served() as log:
+    with user.running_proxy() as log:
         assert log.since().count(f".s.PGSQL.{user.port}") == 1

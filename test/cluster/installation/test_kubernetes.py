@@ -10,15 +10,15 @@ from control_plane import ControlPlane
 make_cluster = ControlPlane
 
 
-def install(cluster: ControlPlane, values: dict, *options: str, release: str = "pgtorii") -> str:
+def install_chart(cluster: ControlPlane, values: dict, *options: str, release: str = "pgtorii") -> str:
     return cluster.helm("upgrade", "--install", release, CHART, "--values=-", *options, given=values)
 
 
 def wait_for_pods(cluster: ControlPlane, count: int, name: str = "pgtorii") -> list[str]:
-    def names() -> list[str]:
+    def pod_names_if_complete() -> list[str]:
         found = cluster.kubectl("get", "pods", f"--selector=app.kubernetes.io/name={name}", "--output=name").split()
         return found if len(found) == count else []
-    return harness.wait_until(names, f"the controllers have created {count} pods")
+    return harness.wait_until(pod_names_if_complete, f"the controllers have created {count} pods")
 
 
 def pod_of_template(cluster: ControlPlane, name: str, labels: dict | None = None) -> dict:
@@ -26,28 +26,28 @@ def pod_of_template(cluster: ControlPlane, name: str, labels: dict | None = None
             "spec": cluster.get("deployment/pgtorii")["spec"]["template"]["spec"]}
 
 
-def set_status(cluster: ControlPlane, pod: str, address: str, is_ready: bool = True) -> None:
+def set_pod_status(cluster: ControlPlane, pod: str, address: str, is_ready: bool = True) -> None:
     status = {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}],
               "conditions": [{"type": "Ready", "status": str(is_ready)}]}
     cluster.kubectl("patch", pod, "--subresource=status", "--patch", json.dumps({"status": status}))
 
 
 def wait_for_endpoints(cluster: ControlPlane, service: str, *addresses: str) -> None:
-    def ready() -> set[str]:
+    def ready_addresses() -> set[str]:
         slices = cluster.get("endpointslices", f"--selector=kubernetes.io/service-name={service}")["items"]
         return {each["addresses"][0] for part in slices for each in part["endpoints"] or []
                 if each["conditions"]["ready"]}
-    harness.wait_until(lambda: ready() == set(addresses), f"{service} leads to {addresses}")
+    harness.wait_until(lambda: ready_addresses() == set(addresses), f"{service} leads to {addresses}")
 
 
 def test_the_chart_is_installed_upgraded_and_removed_for_both_cluster_types(cluster):
     for name, values in (("cloudnativepg", {}), ("patroni", PATRONI)):
         cluster.use_new_namespace(name)
-        assert f"pgtorii.{name}.svc" in install(cluster, values)
+        assert f"pgtorii.{name}.svc" in install_chart(cluster, values)
         wait_for_pods(cluster, 2)
-        install(cluster, values | {"maxLagBytes": 1})
+        install_chart(cluster, values | {"maxLagBytes": 1})
         wait_for_pods(cluster, 3)  # a change of the ConfigMap alone starts a rolling update
-        install(cluster, values | OPTIONS)
+        install_chart(cluster, values | OPTIONS)
         cluster.kubectl("create", "--filename=-", given=pod_of_template(cluster, "restricted"))
         pod = pod_of_template(cluster, "privileged")
         pod["spec"]["containers"][0]["securityContext"] |= {"privileged": True, "allowPrivilegeEscalation": True}
@@ -59,9 +59,9 @@ def test_the_chart_is_installed_upgraded_and_removed_for_both_cluster_types(clus
 def test_the_services_and_the_budget_select_the_right_pods(cluster):
     cluster.use_new_namespace("selectors")
     cluster.kubectl("create", "--filename=-", given={"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node"}})
-    install(cluster, {})
+    install_chart(cluster, {})
     longest = "x" * 53
-    install(cluster, PATRONI, release=longest)
+    install_chart(cluster, PATRONI, release=longest)
     others = {"pooler": {"cnpg.io/cluster": "pg", "cnpg.io/podRole": "pooler"},
               "other-1": {"cnpg.io/cluster": "other", "cnpg.io/podRole": "instance"},
               "spilo-pooler": {"application": "db-connection-pooler", "cluster-name": "pg"},
@@ -74,17 +74,17 @@ def test_the_services_and_the_budget_select_the_right_pods(cluster):
         cluster.kubectl("create", "--filename=-", given={
             "apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod.removeprefix("pod/")},
             "target": {"name": "node"}})
-        set_status(cluster, pod, f"10.1.0.{number}")
+        set_pod_status(cluster, pod, f"10.1.0.{number}")
 
-    def wait_for_budget(count: int) -> None:
+    def wait_for_disruption_budget(count: int) -> None:
         harness.wait_until(lambda: cluster.get("pdb/pgtorii")["status"]["disruptionsAllowed"] == count,
                            f"{count} pods may be evicted")
 
     wait_for_endpoints(cluster, "pgtorii-servers", "10.1.0.4")
     wait_for_endpoints(cluster, f"{longest}-patroni", "10.1.0.5")
-    wait_for_budget(1)
-    set_status(cluster, pods[-1], "10.1.0.9", is_ready=False)
-    wait_for_budget(0)
+    wait_for_disruption_budget(1)
+    set_pod_status(cluster, pods[-1], "10.1.0.9", is_ready=False)
+    wait_for_disruption_budget(0)
     wait_for_endpoints(cluster, "pgtorii", "10.1.0.8")
     wait_for_endpoints(cluster, "pgtorii-peers", "10.1.0.8", "10.1.0.9")
 
@@ -98,6 +98,6 @@ def test_the_manifests_and_the_chart_replace_the_released_manifests(cluster):
         pod = pod_of_template(cluster, "plain")
         assert "secretKeyRef" not in str(pod)
         cluster.kubectl("create", "--dry-run=server", "--filename=-", given=pod)
-    install(cluster, {"replicaCount": 3}, "--take-ownership", "--force-conflicts")
+    install_chart(cluster, {"replicaCount": 3}, "--take-ownership", "--force-conflicts")
     assert cluster.get("service/pgtorii")["spec"] == service
     assert len(cluster.get("deployments")["items"]) == 1

@@ -12,7 +12,7 @@ from run import Skip
 
 STANDBYS = 1
 TEST_LIMIT = 600  # the tests download a base system and compile pgtorii
-UNIT = "/usr/lib/systemd/system/pgtorii.service"
+SYSTEMD_UNIT = "/usr/lib/systemd/system/pgtorii.service"
 
 
 def test_the_program_needs_only_glibc_openssl_and_pam():
@@ -77,7 +77,7 @@ def test_files_under_etc_suit_the_user_of_the_service(cluster):
     portability.require_debian_12()
     root = BareRoot(make_package())
 
-    def check(user: str = "postgres") -> str:
+    def check_command_output(user: str = "postgres") -> str:
         return subprocess.run(root.command("pgtorii", "check", user=user), stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True).stdout
 
@@ -89,21 +89,21 @@ def test_files_under_etc_suit_the_user_of_the_service(cluster):
     (root.path / "usr/bin/pg_md5").symlink_to("pgtorii")
     root.run("pg_md5", "-m", "-u", "alice", "secret")
     assert call("stat", "--format=%u %a", directory / "pool_passwd") == "26 600\n"
-    assert "Set work_dir = '/var/lib/pgtorii'" in check()
-    assert "group or world access" not in check("root")
+    assert "Set work_dir = '/var/lib/pgtorii'" in check_command_output()
+    assert "group or world access" not in check_command_output("root")
 
     root.write("/etc/pgpool-II/pgpool.conf", conf + "pid_file_name = 'pid'\n")
     os.chown(directory, 26, 26)
-    assert "service cannot write" not in check()
+    assert "service cannot write" not in check_command_output()
     (root.path / "run/systemd/system").mkdir(parents=True)
-    assert "service cannot write /etc/pgpool-II/pid for pid_file_name" in check()
+    assert "service cannot write /etc/pgpool-II/pid for pid_file_name" in check_command_output()
 
     root.write("/etc/pgpool-II/pgpool.conf", conf + "failover_command = '/script'\n")
     root.write("/script", "exit 0\n")
     (root.path / "script").chmod(0o711)
-    assert "/script is not readable by user postgres" in check()
+    assert "/script is not readable by user postgres" in check_command_output()
     (root.path / "script").chmod(0o755)
-    assert "/script" not in check()
+    assert "/script" not in check_command_output()
 
     root.write("/etc/pgtorii/pgpool.conf", conf)
     root.write("/users", "alice:secret\n")
@@ -116,11 +116,11 @@ def test_files_under_etc_suit_the_user_of_the_service(cluster):
     assert refused.returncode != 0 and "the key of the existing passwords" in refused.stderr
 
     (root.path / "etc/pgtorii").chmod(0o700)
-    assert '"/etc/pgtorii/pgpool.conf": Permission denied' in check()
+    assert '"/etc/pgtorii/pgpool.conf": Permission denied' in check_command_output()
 
 
 def test_a_later_commit_has_a_later_version():
-    """Also in a shallow clone and in an archive, and when the committer's local time is earlier."""
+    """The later commit has an earlier local time. A shallow clone and an archive must get the same version."""
     origin = harness.make_directory() / "origin"
     (origin / "packaging").mkdir(parents=True)
     for name in (".gitattributes", "packaging/version.cmake"):
@@ -134,7 +134,7 @@ def test_a_later_commit_has_a_later_version():
         call("git", "-C", origin, "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "-qm", "test",
              "--allow-empty", "--no-gpg-sign", env={**os.environ, "GIT_COMMITTER_DATE": date})
 
-    def build(source) -> str:
+    def built_version(source) -> str:
         if not (source / "build").exists():
             call("cmake", "-G", "Ninja", "-S", source, "-B", source / "build", "-DCMAKE_CXX_COMPILER=clang++-19")
         call("cmake", "--build", source / "build")
@@ -142,25 +142,25 @@ def test_a_later_commit_has_a_later_version():
 
     call("sh", "-c", "git init -q && git add .", cwd=origin)
     commit("2027-01-31T21:00:00+09:00")
-    first = build(origin)
+    first = built_version(origin)
     assert re.fullmatch(r"0\.2\.0\+20270131120000\.g[0-9a-f]{7}", first)
     commit("2027-01-31T04:00:01-08:00")
-    second = build(origin)
+    second = built_version(origin)
     call("dpkg", "--compare-versions", "0.1.0", "lt", first)
     call("dpkg", "--compare-versions", first, "lt", second)
     call("sh", "-c", "git clone -q --depth=1 file://$PWD shallow && git archive --prefix=archive/ HEAD | tar -xm",
          cwd=origin)
-    assert build(origin / "shallow") == build(origin / "archive") == second
+    assert built_version(origin / "shallow") == built_version(origin / "archive") == second
 
 
 def test_the_package_serves_in_a_clean_root(cluster):
     package = make_package("0.1.0")
     root = CleanRoot()
     root.install(package)
-    unit = (root.path / UNIT.lstrip("/")).read_text()
+    unit = (root.path / SYSTEMD_UNIT.lstrip("/")).read_text()
     command = re.search(r"^ExecStart=(.*)$", unit, re.MULTILINE)[1].split()
     user = re.search(r"^User=(.*)$", unit, re.MULTILINE)[1]
-    for directory in re.findall(r"^RuntimeDirectory=(.*)$", unit, re.MULTILINE):  # systemd makes it
+    for directory in re.findall(r"^RuntimeDirectory=(.*)$", unit, re.MULTILINE):  # as systemd would
         root.run("install", "-d", "-o", user, "-g", user, f"/run/{directory}")
 
     conf = root.path / "etc/pgtorii/pgpool.conf"
@@ -174,7 +174,7 @@ def test_the_package_serves_in_a_clean_root(cluster):
     root.run("pcp_node_count", "--version")
 
     root.run("apt-get", "install", "-qy", "--no-install-recommends", "systemd")
-    root.run("systemd-analyze", "verify", UNIT, UNIT.replace(".service", ".socket"))
+    root.run("systemd-analyze", "verify", SYSTEMD_UNIT, SYSTEMD_UNIT.replace(".service", ".socket"))
 
     # An upgrade and a removal keep the configuration and the state. A purge deletes them.
     edited, remembered = conf.read_text(), (root.path / "var/lib/pgtorii/pgpool_status").read_text()

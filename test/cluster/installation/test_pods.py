@@ -20,7 +20,7 @@ from relay import Relay
 
 TEST_LIMIT = 900
 ADDRESS_QUERY = "SELECT host(inet_server_addr())"
-ROLES = """CREATE ROLE app LOGIN PASSWORD 'app-secret'; CREATE ROLE ann LOGIN PASSWORD 'ann-secret';
+ROLES_AND_TABLE_SQL = """CREATE ROLE app LOGIN PASSWORD 'app-secret'; CREATE ROLE ann LOGIN PASSWORD 'ann-secret';
            CREATE ROLE pgtorii LOGIN PASSWORD 'pgtorii-secret' IN ROLE pg_monitor;
            CREATE TABLE t (i int); GRANT ALL ON t TO PUBLIC"""
 MONITOR_SECRET = {"username": "pgtorii", "password": "pgtorii-secret"}
@@ -46,7 +46,7 @@ class CloudNativePg(HostedCluster):
         authority = Authority()
         super().__init__(Lan("pg1", "pg2", "pg3", "one", "two", "dns"), ["pg1", "pg2", "pg3"],
                          **server_tls(authority, "pg-rw", "pg-ro", "pg-r"))
-        self.run(ROLES)
+        self.run(ROLES_AND_TABLE_SQL)
         for server in self.servers:
             server.write_hba("hostssl all all all scram-sha-256", f"host replication postgres {NETWORK}.0/24 trust")
         self.secrets = {"pg-app": {"username": "app", "password": "app-secret"}, "pg-pgtorii": dict(MONITOR_SECRET),
@@ -61,7 +61,7 @@ class CloudNativePg(HostedCluster):
         server = super().make_server(name)
         server.port = 5432
         server.cluster = copy.copy(self)
-        server.cluster.directory = harness.make_directory()  # for its Unix socket
+        server.cluster.directory = harness.make_directory()  # Unix sockets with one port would collide
         return server
 
     def close(self) -> None:
@@ -84,14 +84,14 @@ def wait_for_reads(session: harness.Session, server: harness.Server) -> None:
     harness.wait_until(lambda: session.one(ADDRESS_QUERY) == server.address, f"{server.name} serves the reads")
 
 
-def problems(pod: Pod) -> set[str]:
-    """The codes for which the alert rules fire."""
+def problem_codes(pod: Pod) -> set[str]:
+    """Returns the codes in the metric pgtorii_problem, for which the alert rules fire."""
     status, metrics = pod.get("/metrics", "http")
     assert status == 200
     return set(re.findall(r'^pgtorii_problem\{.*?code="(\w+)"', metrics, re.MULTILINE))
 
 
-def run_commands(pod: Pod, warnings: int = 0) -> None:
+def check_admin_commands(pod: Pod, warnings: int = 0) -> None:
     code, output = pod.execute("pgtorii", "check")
     assert code == 0 and f"0 errors, {warnings} warning" in output, output
     code, output = pod.execute("pgtorii", "status")
@@ -113,15 +113,15 @@ def test_the_defaults_serve_with_the_secrets_of_the_operator():
         assert not login_error(pod, "app", channel_binding="require")
         assert pod.execute("ls", "/etc/pgtorii-secrets/server-ca") == (0, "ca.crt\n")
         assert "Read-only file system" in pod.execute("touch", "/tmp/file")[1]
-        run_commands(pod, warnings=1)
-        harness.wait_until(lambda: problems(pod) == {"missing_privilege"}, "only pg_monitor is missing")
+        check_admin_commands(pod, warnings=1)
+        harness.wait_until(lambda: problem_codes(pod) == {"missing_privilege"}, "only pg_monitor is missing")
 
         with pod.session("app") as client:
             standby.pause_replay()
             cluster.primary.run("INSERT INTO t VALUES (1)")
             assert client.one("SELECT count(*) FROM t") == 1
             cluster.primary.run("SELECT pg_logical_emit_message(true, 'test', repeat('x', 17000000))")
-            harness.wait_until(lambda: "replication_lag" in problems(pod), "the lag limit applies")
+            harness.wait_until(lambda: "replication_lag" in problem_codes(pod), "the lag limit applies")
             standby.run("SELECT pg_wal_replay_resume()")
             wait_for_reads(client, standby)
 
@@ -131,12 +131,12 @@ def test_a_session_outlives_a_replaced_standby_and_a_failover():
     with CloudNativePg() as cluster, cluster.pod(objects) as pod, pod.session("app") as client:
         first, second, third = cluster.servers
         wait_for_reads(client, second)
-        run_commands(pod)
+        check_admin_commands(pod)
         second.stop()
         cluster.dns.publish("pgtorii-servers", first.address, third.address)
         wait_for_reads(client, third)
         harness.wait_until(
-            lambda: not problems(pod) and not re.search(r"pgtorii_server_up\S* 0", pod.get("/metrics", "http")[1]),
+            lambda: not problem_codes(pod) and not re.search(r"pgtorii_server_up\S* 0", pod.get("/metrics", "http")[1]),
             "the removed standby raises no alert")
 
         first.stop(signal.SIGQUIT)
@@ -147,7 +147,7 @@ def test_a_session_outlives_a_replaced_standby_and_a_failover():
         assert client.one("INSERT INTO t VALUES (1) RETURNING host(inet_server_addr())") == third.address
         first.rejoin(third)
         wait_for_reads(client, first)
-        harness.wait_until(lambda: not problems(pod), "no problem remains")
+        harness.wait_until(lambda: not problem_codes(pod), "no problem remains")
 
 
 def test_the_connections_of_four_pods_fit_a_default_server():
@@ -178,8 +178,8 @@ def test_secrets_are_rotated_under_any_user_id():
             assert "password" in login_error(pod, "pgtorii")
             cluster.dns.publish("pgtorii-servers", cluster.standbys[1].address)  # its check needs the new password
             wait_for_reads(client, cluster.standbys[1])
-            harness.wait_until(lambda: not problems(pod), "no problem remains")
-            run_commands(pod)
+            harness.wait_until(lambda: not problem_codes(pod), "no problem remains")
+            check_admin_commands(pod)
             assert "s:new" not in pod.log.since()
 
 
@@ -239,7 +239,7 @@ def test_the_optional_features_work_together():
                 "a result comes from the cache")
             cluster.primary.run("INSERT INTO t VALUES (1)")
             assert client.query(count).one == "1"
-            run_commands(pod)
+            check_admin_commands(pod)
 
 
 def test_the_plain_manifests_accept_clients_with_and_without_tls():
@@ -253,7 +253,7 @@ def test_the_plain_manifests_accept_clients_with_and_without_tls():
                         is_passed_through = user == "ann" and mode == "disable"
                         wait_for_reads(client, cluster.primary if is_passed_through else cluster.standbys[0])
                     assert "password" in login_error(pod, user, sslmode=mode, password="wrong")
-            run_commands(pod, warnings=1)
+            check_admin_commands(pod, warnings=1)
 
 
 def test_a_session_follows_a_failover_of_patroni():
@@ -268,7 +268,7 @@ def test_a_session_follows_a_failover_of_patroni():
             PatroniCluster(postgresql={"parameters": parameters, "pg_hba": rules}) as team:
         leader, replica = team.servers[team.leader()], team.servers[1 - team.leader()]
         with leader.session() as direct:
-            direct.run(ROLES)
+            direct.run(ROLES_AND_TABLE_SQL)
         dns.publish("pgtorii-patroni", "127.0.0.80")
         dns.publish("pgtorii-peers", host.address)
         with Relay("127.0.0.80", 8008, replica.api_port), Pod(host, dns, objects, secrets) as pod, \
@@ -280,7 +280,7 @@ def test_a_session_follows_a_failover_of_patroni():
             write = "INSERT INTO t VALUES (1) RETURNING inet_server_port()"
             assert client.one(write) == leader.port
             harness.wait_until(reads_on_replica, "the replica serves reads")
-            run_commands(pod)
+            check_admin_commands(pod)
             team.remove(leader)
             assert client.one(write) == replica.port
             assert client.one("SELECT count(*) FROM t") == 2

@@ -16,7 +16,7 @@ HANGING_BUILD = '[ "$1" != --build ] || { sleep 600 & wait; }'
 
 
 @contextlib.contextmanager
-def running(cmake: str):
+def running_quickstart(cmake: str):
     """Runs quickstart in a private checkout, with the program under test as its build and the shell command `cmake` in
     place of CMake. SIGINT is ignored, as in any background job of a script."""
     root = harness.make_directory()
@@ -28,7 +28,7 @@ def running(cmake: str):
     (root / "bin").mkdir()
     (root / "bin/cmake").write_text(f"#!/bin/sh\n{cmake}\n")
     (root / "bin/cmake").chmod(0o755)
-    ports = [harness.hold_port(companion=-9), *(harness.hold_port() for _ in range(3))]  # -9: the REST port
+    ports = [harness.hold_port(companion=-9), *(harness.hold_port() for _ in range(3))]  # REST uses port - 9
     environment = {"PATH": f"{root}/bin:{os.environ['PATH']}", "GATE_PORT": str(ports[0]),
                    "SERVER_PORTS": " ".join(map(str, ports[1:]))}
     log = harness.LogFile(root / "log")
@@ -50,7 +50,7 @@ def check_shutdown(process: subprocess.Popen, pids: list[int]) -> None:
 
 
 def test_a_signal_stops_all_processes_of_quickstart():
-    with running(INSTANT_BUILD) as (process, log, root, ports):
+    with running_quickstart(INSTANT_BUILD) as (process, log, root, ports):
         log.wait_for("Ctrl-C stops everything", alive=process)
         with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as session:
             assert len(session.rows("SHOW POOL_NODES")) == 3
@@ -61,7 +61,7 @@ def test_a_signal_stops_all_processes_of_quickstart():
 
 def test_quickstart_survives_a_killed_primary():
     """An open session continues. The next start has all three servers again, with the newest data."""
-    with running(INSTANT_BUILD) as (process, log, root, ports):
+    with running_quickstart(INSTANT_BUILD) as (process, log, root, ports):
         log.wait_for("Ctrl-C stops everything", alive=process)
         pid = int((root / ".demo/primary/postmaster.pid").read_text().split()[0])
         with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as session:
@@ -98,7 +98,7 @@ def test_quickstart_survives_a_killed_primary():
 
 
 def test_a_signal_stops_the_build_of_quickstart():
-    with running(HANGING_BUILD) as (process, log, _, _):
+    with running_quickstart(HANGING_BUILD) as (process, log, _, _):
         log.wait_for("Building pgtorii", alive=process)
         harness.wait_until(lambda: any(harness.program_of(pid) == "sleep"
                                        for pid in harness.descendants_of(process.pid)), "the build runs", alive=process)

@@ -1,4 +1,4 @@
-"""pgtorii under a service manager: the unit, the package's scripts and the readiness probe for Kubernetes."""
+"""pgtorii under a service manager: the systemd unit, the package's scripts and the readiness probe for Kubernetes."""
 
 import os
 import re
@@ -110,8 +110,8 @@ def test_the_debian_scripts_obey_policy_rc_d():
 
 def test_the_service_needs_its_configuration_and_does_not_kill_a_server_started_by_a_command():
     programs, data = harness.find_server_programs(), "/var/lib/postgresql/data"
-    if not programs.is_relative_to("/usr"):
-        programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent  # the machine may not see others
+    if not programs.is_relative_to("/usr"):  # the simulated machine may not see programs elsewhere
+        programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent
     settings = ("backend_hostname0 = '127.0.0.1'\nbackend_port0 = 5432\nwork_dir = '/var/lib/pgtorii'\n"
                 "pid_file_name = '/run/pgtorii/pid'\nuse_watchdog = on\nwd_authkey = 'secret'\n"
                 "hostname0 = '127.0.0.1'\nwd_port0 = 9000\npgpool_port0 = 9999\n"

@@ -13,7 +13,7 @@ from run import Skip
 
 STANDBYS = 1
 PASSWORDS = {"alice": "it's \"hers\"", "bob": "b:o\\b"}
-DEBIAN_FILE = Path("/etc/pgbouncer/pgbouncer.ini")
+DEBIAN_PGBOUNCER_INI = Path("/etc/pgbouncer/pgbouncer.ini")
 
 
 def prepare(cluster):
@@ -46,7 +46,7 @@ def session(port: int, user: str, **changes) -> harness.Session:
 
 
 @contextlib.contextmanager
-def replaced(cluster, ini: Path, log_name: str = "gate.log", expected: str = ""):
+def proxy_from_ini(cluster, ini: Path, log_name: str = "gate.log", expected: str = ""):
     """Starts pgtorii with an imported pgbouncer.ini on another port, like the trial in docs/migration.md. `expected` is
     a part of the diagnostic that the import must print."""
     with Gate(cluster) as gate:
@@ -69,7 +69,7 @@ def replaced(cluster, ini: Path, log_name: str = "gate.log", expected: str = "")
         assert "WARNING" not in gate.log.since(mark) and "ERROR" not in gate.log.since(mark), gate.log.since(mark)
 
 
-def serves_as_before(cluster, gate) -> None:
+def assert_serves_all_users(cluster, gate) -> None:
     for user, password in PASSWORDS.items():
         with session(gate.port, user) as client:
             assert client.one("SELECT current_user") == user
@@ -103,9 +103,9 @@ ignore_startup_parameters = extra_float_digits
     bouncer = harness.start_process(["pgbouncer", ini], directory / "log", as_owner=True)
     try:
         harness.wait_for_port(port)
-        with session(port, "alice") as before, replaced(cluster, ini) as gate:
+        with session(port, "alice") as before, proxy_from_ini(cluster, ini) as gate:
             assert before.one("SELECT 1") == 1  # PgBouncer and pgtorii run side by side
-            serves_as_before(cluster, gate)
+            assert_serves_all_users(cluster, gate)
             with session(gate.port, "bob", dbname="pgbouncer") as console:
                 assert console.rows("SHOW POOLS")
             try:
@@ -120,17 +120,18 @@ ignore_startup_parameters = extra_float_digits
 
 def test_debians_default_file_is_imported(cluster):
     """The test only adds a database and moves the paths to a private directory."""
-    if DEBIAN_FILE.exists() and not os.access(DEBIAN_FILE, os.R_OK):
-        raise Skip(f"only root and postgres can read {DEBIAN_FILE}")
+    if DEBIAN_PGBOUNCER_INI.exists() and not os.access(DEBIAN_PGBOUNCER_INI, os.R_OK):
+        raise Skip(f"only root and postgres can read {DEBIAN_PGBOUNCER_INI}")
     directory = harness.make_directory()
-    text = DEBIAN_FILE.read_text().replace("[databases]\n",
-                                           f"[databases]\nshop = host=127.0.0.1 port={cluster.primary.port}\n", 1)
+    text = DEBIAN_PGBOUNCER_INI.read_text().replace("[databases]\n",
+                                                    f"[databases]\nshop = host=127.0.0.1 port={cluster.primary.port}\n",
+                                                    1)
     for path in ("/var/log/postgresql", "/var/run/postgresql", "/etc/pgbouncer"):
         text = text.replace(path, str(directory))
     (directory / "pgbouncer.ini").write_text(text)
     (directory / "userlist.txt").write_text(userlist(cluster))
-    with replaced(cluster, directory / "pgbouncer.ini", "pgtorii.log") as gate:
-        serves_as_before(cluster, gate)
+    with proxy_from_ini(cluster, directory / "pgbouncer.ini", "pgtorii.log") as gate:
+        assert_serves_all_users(cluster, gate)
         assert session(gate.port, "alice", host=str(directory)).one("SELECT 1") == 1
 
 
@@ -145,15 +146,15 @@ def test_a_primary_and_its_standby_become_one_cluster(cluster):
     result = run_import(ini)
     assert result.returncode == 0 and 'writes to "shop_ro" go to the primary' in result.stderr, result
     assert f"pgtorii import-pgbouncer -a pool_hba.conf -p pool_passwd {ini} > pgpool.conf" in result.stderr, result
-    cluster.run("GRANT pg_monitor TO bob")  # with a standby, the lack of it is logged as a problem
-    with replaced(cluster, ini, expected="the same cluster") as gate:
+    cluster.run("GRANT pg_monitor TO bob")  # with a standby, pgtorii warns if this role is missing
+    with proxy_from_ini(cluster, ini, expected="the same cluster") as gate:
         gate.log.wait_for("standby node is 1")
-        serves_as_before(cluster, gate)
+        assert_serves_all_users(cluster, gate)
         assert session(gate.port, "alice", dbname="shop_ro").one("SELECT current_database()") == "shop"
     cluster.run("REVOKE pg_monitor FROM bob")
 
 
-def outcome(port: int, user: str, password: str, database: str) -> str | None:
+def server_identity(port: int, user: str, password: str, database: str) -> str | None:
     """Returns the client's user@database on the server, or None if the login is rejected."""
     try:
         with harness.Session(host="127.0.0.1", port=port, user=user, password=password, dbname=database) as client:
@@ -184,10 +185,12 @@ def test_an_import_accepts_exactly_the_logins_that_pgbouncer_accepts(cluster):
                        f"auth_hba_file = {directory}/hba\nclient_login_timeout = 0.5\n")
         bouncer = harness.start_process(["pgbouncer", ini], directory / "log", as_owner=True)
         harness.wait_for_port(port)
-        theirs = {each: outcome(port, *each) for each in logins}
+        theirs = {each: server_identity(port, *each) for each in logins}
         harness.kill_tree(bouncer)
-        with replaced(cluster, ini, expected="is not imported" * (auth_type == "any" or "*" in databases)) as gate:
-            assert {each: outcome(gate.port, *each) for each in logins} == theirs, (databases, auth_type, theirs)
+        with proxy_from_ini(cluster, ini,
+                            expected="is not imported" * (auth_type == "any" or "*" in databases)) as gate:
+            assert {each: server_identity(gate.port, *each) for each in logins} == theirs, \
+                (databases, auth_type, theirs)
         assert any(theirs.values()) and not all(theirs.values()), theirs
 
 
@@ -207,7 +210,7 @@ def test_import_errors_are_reported():
 
 
 def ini_with_bob(cluster, databases: tuple, settings: str) -> Path:
-    """bob is the only user in auth_file."""
+    """Writes a pgbouncer.ini whose auth_file has only the user bob, and returns its path."""
     directory = harness.make_directory()
     (directory / "userlist.txt").write_text(f'"bob" "{PASSWORDS["bob"]}"\n')
     (directory / "hba").write_text("host all all 127.0.0.1/32 scram-sha-256\n")
@@ -225,13 +228,13 @@ def test_a_function_for_auth_query_serves_all_databases(cluster):
                             " AS 'SELECT $1, rolpassword FROM pg_authid WHERE rolname = $1'", dbname=name)
     ini = ini_with_bob(cluster, databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = bob\n"
                                            "auth_query = SELECT u, p FROM public.lookup($1)\n")
-    with replaced(cluster, ini, expected='in database "shop" only') as gate:
+    with proxy_from_ini(cluster, ini, expected='in database "shop" only') as gate:
         for name in databases:
             with session(gate.port, "alice", dbname=name) as client:
                 assert client.one("SELECT current_database()") == name
 
 
 def test_the_only_user_in_auth_file_can_log_in_as_a_client(cluster):
-    with replaced(cluster, ini_with_bob(cluster, ("shop",), "auth_type = scram-sha-256\n")) as gate:
+    with proxy_from_ini(cluster, ini_with_bob(cluster, ("shop",), "auth_type = scram-sha-256\n")) as gate:
         assert "0 errors, 0 warnings" in gate.report, gate.report
         session(gate.port, "bob").close()

@@ -13,7 +13,7 @@ TEST_LIMIT = 240  # seconds
 PLACEHOLDERS = '%d %h %p "%D" %m %H %r "%R" %M %P %N %S'
 
 
-class Run:
+class ScriptedProxy:
     """pgtorii or Pgpool-II, with its own cluster and a log of its script calls."""
 
     def __init__(self, cluster: harness.Cluster):
@@ -38,11 +38,11 @@ class Run:
             text = text.replace(str(server.port), server.name)
         return text.splitlines()
 
-    def until_calls(self, count: int) -> None:
+    def wait_for_calls(self, count: int) -> None:
         harness.wait_until(lambda: len(self.calls()) >= count, f"scripts have run {count} times")
 
     def ask(self, letter: str, *texts: str) -> None:
-        """Pgpool-II restarts its PCP process after each failover."""
+        """Sends a PCP command until it succeeds, because Pgpool-II restarts its PCP process after each failover."""
         def is_done():
             try:
                 with pcp.Pcp(self.pcp_port) as administrator:
@@ -52,18 +52,18 @@ class Run:
         harness.wait_until(is_done, f"the command {letter} has succeeded")
 
 
-class AnyPgpool(Pgpool):
+class PgpoolWithoutLoginWait(Pgpool):
     def _accepts(self) -> bool:
         return "successfully started" in self.log.since()
 
 
-def compare(events, promotes: str = PROMOTE_COMMAND, **settings) -> None:
+def compare_script_calls(events, promotes: str = PROMOTE_COMMAND, **settings) -> None:
     if not Pgpool.program():
         raise Skip("Debian's pgpool2 is not installed; .packages names it")
     with prepared(harness.Cluster(2)) as one, prepared(harness.Cluster(2)) as other:
-        ours, theirs = Run(one), Run(other)
+        ours, theirs = ScriptedProxy(one), ScriptedProxy(other)
         with AdminGate(one, auto_promote="off", waits=False, **{**ours.settings(promotes), **settings}) as ours.proxy, \
-                AnyPgpool(other, **{**theirs.settings(promotes), **settings}) as theirs.proxy:
+                PgpoolWithoutLoginWait(other, **{**theirs.settings(promotes), **settings}) as theirs.proxy:
             ours.proxy.until_primary(0)
             try:
                 harness.run_in_parallel(lambda: events(ours), lambda: events(theirs))
@@ -79,68 +79,68 @@ def compare(events, promotes: str = PROMOTE_COMMAND, **settings) -> None:
 
 
 def test_calls_match_when_standbys_and_then_the_primary_go_down():
-    def events(run: Run):
+    def cause_events(run: ScriptedProxy):
         run.ask("D", "1")
-        run.until_calls(1)
+        run.wait_for_calls(1)
         run.ask("C", "1")
-        run.until_calls(2)
+        run.wait_for_calls(2)
         run.servers[2].stop()
-        run.until_calls(3)
+        run.wait_for_calls(3)
         run.servers[0].stop()
-        run.until_calls(6)
+        run.wait_for_calls(6)
         run.servers[0].rejoin(run.servers[1])
         run.ask("C", "0")
-        run.until_calls(7)
-    compare(events)
+        run.wait_for_calls(7)
+    compare_script_calls(cause_events)
 
 
 def test_calls_match_when_the_primary_is_detached():
-    def events(run: Run):
+    def cause_events(run: ScriptedProxy):
         run.ask("D", "0")
-        run.until_calls(3)
-    compare(events)
+        run.wait_for_calls(3)
+    compare_script_calls(cause_events)
 
 
 def test_calls_match_in_a_switchover():
-    def events(run: Run):
+    def cause_events(run: ScriptedProxy):
         run.ask("J", "2 ", "s")
-        run.until_calls(3)
-    compare(events)
+        run.wait_for_calls(3)
+    compare_script_calls(cause_events)
 
 
 def test_calls_match_when_a_promoted_server_is_declared_primary():
-    def events(run: Run):
+    def cause_events(run: ScriptedProxy):
         run.servers[1].promote()
         run.ask("J", "1 ", "n")
-        run.until_calls(2)
-    compare(events)
+        run.wait_for_calls(2)
+    compare_script_calls(cause_events)
 
 
 def test_calls_match_when_all_servers_go_down():
-    def events(run: Run):
+    def cause_events(run: ScriptedProxy):
         for count, server in enumerate(reversed(run.servers), start=1):
             server.stop()
-            run.until_calls(count)
-    compare(events)
+            run.wait_for_calls(count)
+    compare_script_calls(cause_events)
 
 
 def test_calls_match_when_a_false_primary_is_detached_and_reattached():
-    def events(run: Run):
+    def cause_events(run: ScriptedProxy):
         run.servers[2].promote()
-        run.until_calls(1)
+        run.wait_for_calls(1)
         run.servers[2].rejoin(run.servers[0])
-        run.until_calls(2)
-    compare(events, detach_false_primary="on", auto_failback="on")
+        run.wait_for_calls(2)
+    compare_script_calls(cause_events, detach_false_primary="on", auto_failback="on")
 
 
 def test_calls_match_in_raw_mode_and_with_always_primary():
-    def events(run: Run):
+    def cause_events(run: ScriptedProxy):
         run.servers[0].stop()
-        run.until_calls(1)
+        run.wait_for_calls(1)
         if isinstance(run.proxy, AdminGate):
             assert run.proxy.write() == run.servers[1].port
     for settings in ({"backend_clustering_mode": "raw"}, {"backend_flag0": "ALWAYS_PRIMARY"}):
-        compare(events, PROMOTE_COMMAND.partition("|| ")[2], follow_primary_command="", **settings)
+        compare_script_calls(cause_events, PROMOTE_COMMAND.partition("|| ")[2], follow_primary_command="", **settings)
 
 
 def test_a_script_that_fails_runs_once_and_shows_in_the_history():

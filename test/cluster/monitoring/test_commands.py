@@ -23,55 +23,56 @@ from web import Web
 STANDBYS = 1
 
 
-def run(*words, code: int | None = 0, **options) -> str:
+def run_program(*words, code: int | None = 0, **options) -> str:
     done = subprocess.run([str(each) for each in words], stdin=subprocess.DEVNULL, capture_output=True, text=True,
                           timeout=harness.WAIT_LIMIT, **options)
     assert code in (None, done.returncode), done
     return done.stdout + done.stderr
 
 
-def command(gate: Gate, *words: str, code: int | None = 0) -> str:
-    return run(gate.program, *words, "-f", gate.conf, code=code)
+def command_output(gate: Gate, *words: str, code: int | None = 0) -> str:
+    return run_program(gate.program, *words, "-f", gate.conf, code=code)
 
 
-def result(gate: Gate, *words: str, code: int | None = 0) -> dict:
-    return json.loads(command(gate, *words, "--json", code=code))
+def command_json(gate: Gate, *words: str, code: int | None = 0) -> dict:
+    return json.loads(command_output(gate, *words, "--json", code=code))
 
 
 def wait_for_problems(gate: Gate, wanted: bool) -> None:
-    harness.wait_until(lambda: bool(result(gate, "status", code=None)["problems"]) == wanted, f"problems: {wanted}")
+    harness.wait_until(lambda: bool(command_json(gate, "status", code=None)["problems"]) == wanted,
+                       f"problems: {wanted}")
 
 
 def test_commands_need_neither_a_port_nor_a_password(cluster):
     standby = cluster.standbys[0]
     with Gate(cluster, rest_port=0) as gate:
         wait_for_problems(gate, False)
-        shown = run(gate.program, "-f", "pgpool.conf", "status", cwd=gate.directory)
+        shown = run_program(gate.program, "-f", "pgpool.conf", "status", cwd=gate.directory)
         assert re.search(r"ID +Name +Address +Role +Status", shown) and shown.endswith("No problems.\n"), shown
         assert re.search(rf"1 +standby1 +127.0.0.1:{standby.port} +standby +up +primary +streaming", shown), shown
 
-        assert command(gate, "detach", "standby1") == "Detached node 1 (standby1).\n"
+        assert command_output(gate, "detach", "standby1") == "Detached node 1 (standby1).\n"
         wait_for_problems(gate, True)
-        shown = command(gate, "status", code=1)
+        shown = command_output(gate, "status", code=1)
         assert "down (detached)" in shown and "HINT:" in shown, shown
-        assert result(gate, "attach", f"127.0.0.1:{standby.port}") == {"done": True}
+        assert command_json(gate, "attach", f"127.0.0.1:{standby.port}") == {"done": True}
         assert gate.nodes()[1]["status"] != "down"
-        assert "--force" in command(gate, "detach", "0", code=1)
-        assert "is ambiguous" in command(gate, "detach", "127.0.0.1", code=2)
-        assert "does not exist" in result(gate, "switchover", "", code=2)["error"]
-        assert "auto_promote" in command(gate, "switchover", "--dry-run", code=1)
-        assert "watchdog" in command(gate, "handover", code=1)
+        assert "--force" in command_output(gate, "detach", "0", code=1)
+        assert "is ambiguous" in command_output(gate, "detach", "127.0.0.1", code=2)
+        assert "does not exist" in command_json(gate, "switchover", "", code=2)["error"]
+        assert "auto_promote" in command_output(gate, "switchover", "--dry-run", code=1)
+        assert "watchdog" in command_output(gate, "handover", code=1)
 
         for word in ("pause", "resume"):
-            command(gate, word)
-            assert result(gate, "status", code=None)["failover_paused"] == (word == "pause")
-        assert re.search(r"Started +Event +Server.*\n.*standby detached +standby1", command(gate, "history"))
+            command_output(gate, word)
+            assert command_json(gate, "status", code=None)["failover_paused"] == (word == "pause")
+        assert re.search(r"Started +Event +Server.*\n.*standby detached +standby1", command_output(gate, "history"))
 
         script = ('source <("$0" --print-manual completion.bash); COMP_WORDS=("$0" "$@"); COMP_CWORD=$#; _pgtorii; '
                   'echo "${COMPREPLY[@]}"')
         for typed, completed in (("st", "standby1\n"), ("--t", "--terminate\n")):
-            assert run("bash", "-c", script, gate.program, "switchover", "-f", gate.conf, typed) == completed
-    assert "is not running" in command(gate, "status", code=3)
+            assert run_program("bash", "-c", script, gate.program, "switchover", "-f", gate.conf, typed) == completed
+    assert "is not running" in command_output(gate, "status", code=3)
     assert not (gate.directory / "pgpool.pid.sock").exists()
 
 
@@ -82,7 +83,7 @@ def test_a_switchover_just_after_startup_waits_for_the_first_probes(cluster):
             standby.run("SELECT pg_reload_conf()")
             gate.stop()
             gate.start(waits=False)
-            assert "standby1" in command(gate, "switchover", "--dry-run")
+            assert "standby1" in command_output(gate, "switchover", "--dry-run")
         finally:
             standby.run("ALTER SYSTEM RESET pre_auth_delay")
             standby.run("SELECT pg_reload_conf()")
@@ -96,10 +97,10 @@ def test_a_switchover_is_not_refused_because_of_an_outdated_probe(cluster):
         harness.wait_until(lambda: standby.one("SELECT bool_or(wait_event = 'RecoveryPause') FROM pg_stat_activity"),
                            "replay is paused")
         with Gate(cluster, auto_promote="on", synchronize_slots="off", sr_check_period=3600) as gate:
-            assert "replaying" in command(gate, "switchover", "--dry-run", code=1)
+            assert "replaying" in command_output(gate, "switchover", "--dry-run", code=1)
             standby.run("SELECT pg_wal_replay_resume()")
             cluster.run("DROP TABLE replayed")
-            assert "standby1" in command(gate, "switchover", "--dry-run")
+            assert "standby1" in command_output(gate, "switchover", "--dry-run")
     finally:
         standby.run("SELECT pg_wal_replay_resume()")
 
@@ -111,23 +112,24 @@ def test_the_process_is_found_whatever_its_files_contain(cluster):
     with Gate(cluster, pid_file_name=deep / "pid") as gate, \
             Gate(cluster, pid_file_name=deep / "other", backend_application_name0="other") as other:
         assert "could not bind Unix address" in other.log.since()
-        assert result(other, "status", code=None)["servers"][0]["name"] == "other"
+        assert command_json(other, "status", code=None)["servers"][0]["name"] == "other"
         assert (deep / "other.sock").read_text() == "not a socket"
 
         harness.kill_tree(gate.process)
-        command(gate, "status", code=3)
+        command_output(gate, "status", code=3)
         gate.start()
         whole = gate.conf.read_text()
         (deep / "copy.conf").write_text(whole)
-        run(gate.program, "history", "-f", deep / "copy.conf")
+        run_program(gate.program, "history", "-f", deep / "copy.conf")
         for text in (whole + "port = '", whole.partition("pid_file_name")[0], whole.partition("ddd")[0], ""):
             gate.conf.write_text(text)
-            assert result(gate, "status", code=None)["servers"][0]["name"] == "primary"
+            assert command_json(gate, "status", code=None)["servers"][0]["name"] == "primary"
         gate.conf.unlink()
-        command(gate, "history")
-        assert "could not open configuration file" in run(gate.program, "status", "-f", deep / "typo.conf", code=3)
+        command_output(gate, "history")
+        assert "could not open configuration file" in run_program(gate.program, "status", "-f", deep / "typo.conf",
+                                                                  code=3)
         gate.conf.write_text(whole + "port = '")
-        command(gate, "stop")
+        command_output(gate, "stop")
         assert harness.wait_for_end(gate.process) == 0
 
 
@@ -142,26 +144,27 @@ def test_the_control_socket_admits_no_other_user(cluster):
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
         gate.directory.chmod(0o755)
         path.chmod(0o777)
-        assert "200 OK" in run(sys.executable, "-c", ask, path)
-        shown = run(sys.executable, "-c", ask, path, code=None, user=nobody)
+        assert "200 OK" in run_program(sys.executable, "-c", ask, path)
+        shown = run_program(sys.executable, "-c", ask, path, code=None, user=nobody)
         assert shown.startswith("connected") and "200 OK" not in shown, shown
-        assert "as the user that runs" in run("pgtorii", "status", "-f", gate.conf, code=4, user=nobody,
-                                              executable=f"/proc/self/fd/{program.fileno()}",
-                                              pass_fds=[program.fileno()])
+        assert "as the user that runs" in run_program("pgtorii", "status", "-f", gate.conf, code=4, user=nobody,
+                                                      executable=f"/proc/self/fd/{program.fileno()}",
+                                                      pass_fds=[program.fileno()])
     with socket.socket(socket.AF_UNIX) as impostor:
         impostor.bind(str(path))
-        run(sys.executable, "-c", f"import socket; socket.socket(fileno={impostor.fileno()}).listen()", user=nobody,
-            group=pwd.getpwnam("nobody").pw_gid, pass_fds=[impostor.fileno()])
-        assert "belongs to another user" in command(gate, "status", code=4)
+        run_program(sys.executable, "-c", f"import socket; socket.socket(fileno={impostor.fileno()}).listen()",
+                    user=nobody, group=pwd.getpwnam("nobody").pw_gid, pass_fds=[impostor.fileno()])
+        assert "belongs to another user" in command_output(gate, "status", code=4)
 
 
 def test_pcp_programs_find_the_password_beside_the_configuration(cluster):
     with Gate(cluster, files={"pcp.conf": pcp.CONF, "pcppass": f"*:*:{pcp.USER}:{pcp.PASSWORD}\n"}) as gate:
         count = [gate.program.with_name("pcp_node_count"), "-w", "-p", gate.pcp_port, "-U", pcp.USER, "-h"]
         unset = {**os.environ, "PCPPASSFILE": ""}
-        assert run(*count, gate.directory, env=unset) == "2\n"
-        assert run(*count, "127.0.0.1", env=unset, cwd=gate.directory) == "2\n"
-        shown = run(*count, "127.0.0.1", code=1, env={**os.environ, "PCPPASSFILE": str(gate.directory / "none")})
+        assert run_program(*count, gate.directory, env=unset) == "2\n"
+        assert run_program(*count, "127.0.0.1", env=unset, cwd=gate.directory) == "2\n"
+        shown = run_program(*count, "127.0.0.1", code=1,
+                            env={**os.environ, "PCPPASSFILE": str(gate.directory / "none")})
         assert "no password supplied" in shown and 'none" does not exist' in shown, shown
 
 
@@ -184,23 +187,23 @@ def test_a_switchover_lists_its_blockers_before_it_holds_clients():
             assert web.post("/api/switchover", body).status == 400
         assert web.post("/api/servers/1/promote", {"dry_run": True}).status == 400
         assert web.post("/api/switchover", {"node": -1}).status == 409
-        shown = command(gate, "switchover", "--dry-run", code=1)
+        shown = command_output(gate, "switchover", "--dry-run", code=1)
         assert re.search(r"postgres +postgres +127.0.0.1 +app0 +LISTEN", shown) and "--terminate" in shown, shown
 
         servers[1].set("synchronous_standby_names", "absent")
-        assert "could not commit" in command(gate, "switchover", "standby1", "--terminate", code=1)
+        assert "could not commit" in command_output(gate, "switchover", "standby1", "--terminate", code=1)
         assert all(client.query("SELECT 1").one == "1" for client in clients), "a refusal terminates no session"
 
-        shown = command(gate, "switchover", "--terminate")
+        shown = command_output(gate, "switchover", "--terminate")
         assert sorted(re.findall(r"app\d", shown)) == [f"app{at}" for at in range(len(states) + 1)], shown
         assert "The primary is now node 2 (standby2)" in shown and "pgtorii rejoin" in shown, shown
         assert not clients.pop().query("INSERT INTO t VALUES (1)").error and row_count(servers[2]) == 1
         assert {client.answer().error["C"] for client in clients} == {"57P01"}
 
-        command(gate, "pause")
+        command_output(gate, "pause")
         servers[2].stop()
         gate.until_down(2)
-        assert "requires a running primary" in command(gate, "switchover", "standby1", code=1)
+        assert "requires a running primary" in command_output(gate, "switchover", "standby1", code=1)
         assert is_standby(servers[1])
 
 
@@ -227,24 +230,24 @@ def test_a_switchover_sees_the_sessions_of_other_watchdog_nodes():
         leader = duo.wait_for_leader()
         follower, = duo.others(leader, duo.witness)
         number = duo.gates.index(follower)
-        listeners = [stack.enter_context(follower.wire()) for _ in range(30)]  # more than one message holds
+        listeners = [stack.enter_context(follower.wire()) for _ in range(30)]  # too many for one watchdog message
         for client in listeners:
             assert not client.query("LISTEN jobs").error
         assert AdminGate.ask(leader, "J", 1) != PCP_DONE
-        refused = result(leader, "switchover", code=1)
+        refused = command_json(leader, "switchover", code=1)
         assert [each["watchdog_node"] for each in refused["sessions"]] == [number] * 30, refused
         assert refused["error"] == "could not process promote request" and not refused["silent_watchdog_nodes"]
 
         listeners.append(stack.enter_context(leader.wire()))
         assert not listeners[-1].query("LISTEN jobs").error
-        shown = command(follower, "switchover", "standby1", "--terminate")
+        shown = command_output(follower, "switchover", "standby1", "--terminate")
         assert shown.count("LISTEN") == 31 and "The old primary, node 0 (primary), is" in shown, shown
         assert {client.answer().error["C"] for client in listeners} == {"57P01"} and is_standby(cluster.servers[0])
 
-        assert result(leader, "handover")["leader"] == number and duo.wait_for_leader() is follower
-        shown = command(duo.witness, "status", code=None)
+        assert command_json(leader, "handover")["leader"] == number and duo.wait_for_leader() is follower
+        shown = command_output(duo.witness, "status", code=None)
         assert f"Leader: node {number}" in shown and "this node, witness" in shown, shown
-        assert "is a witness" in command(duo.witness, "pause", code=1)
+        assert "is a witness" in command_output(duo.witness, "pause", code=1)
 
 
 def test_a_graceful_switchover_waits_longer_than_ten_seconds():

@@ -16,19 +16,22 @@ import wire
 from gate import Gate
 from web import Web
 
-SECRETS = "".join(f"{name}:TEXTsecret\n" for name in ("admin", "watcher", "other"))
-CONSOLE_SETTINGS = {"files": {"pcp.conf": pcp.CONF, "pool_passwd": SECRETS},
+POOL_PASSWD = "".join(f"{name}:TEXTsecret\n" for name in ("admin", "watcher", "other"))
+CONSOLE_SETTINGS = {"files": {"pcp.conf": pcp.CONF, "pool_passwd": POOL_PASSWD},
                     "pool_passwd": "pool_passwd", "console_database": "pgbouncer", "admin_users": "admin",
                     "stats_users": "watcher", "pool_mode": "transaction"}
 
 
 class Console:
+    """A connection to pgtorii's PgBouncer-compatible admin console."""
+
     def __init__(self, gate: Gate, user: str = "admin", password: str = "secret"):
         self.gate = gate
         self.connection = psycopg2.connect(**gate.parameters(dbname="pgbouncer", user=user, password=password))
         self.connection.autocommit = True
 
     def ask(self, command: str) -> list[dict]:
+        """Runs a command. Returns its rows by column name, or else its command tag."""
         with self.connection.cursor() as cursor:
             cursor.execute(command)
             if not cursor.description:
@@ -37,6 +40,7 @@ class Console:
             return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
     def refusal(self, command: str) -> str:
+        """Runs a command that must fail, and returns the error message."""
         with self.connection.cursor() as cursor:
             try:
                 cursor.execute(command)
@@ -46,14 +50,14 @@ class Console:
 
 
 @contextlib.contextmanager
-def served(standbys: int = 0, **settings):
+def cluster_and_proxy(standbys: int = 0, **settings):
     with harness.Cluster(standbys) as cluster, Gate(cluster, **{**CONSOLE_SETTINGS, **settings}) as gate:
         yield cluster, gate
 
 
 def test_the_tables_have_the_columns_of_pgbouncer():
     """The columns are compared with those of a running PgBouncer."""
-    with served() as (cluster, gate), gate.session() as conn:
+    with cluster_and_proxy() as (cluster, gate), gate.session() as conn:
         conn.one("SELECT 1")
         directory, port = harness.make_directory(), harness.hold_port()
         (directory / "users").write_text('"admin" "secret"\n')
@@ -75,7 +79,7 @@ def test_the_tables_have_the_columns_of_pgbouncer():
                         cursor.execute(f"SHOW {name}")
                         columns.append([column.name for column in cursor.description])
                 if name == "STATS":
-                    assert columns[0].pop() == "total_requests"  # for older monitors
+                    assert columns[0].pop() == "total_requests"  # an extra column for older monitoring tools
                 if "PgBouncer 1.18." not in (directory / "log").read_text():  # 1.24 adds columns, and renames one
                     renamed = [each.replace("reserve_pool_size", "reserve_pool") for each in columns[1]]
                     columns[1] = [each for each in renamed if each in columns[0]]
@@ -85,7 +89,7 @@ def test_the_tables_have_the_columns_of_pgbouncer():
 
 
 def test_pools_stats_and_servers_show_an_open_transaction():
-    with served() as (_, gate), gate.session() as conn:
+    with cluster_and_proxy() as (_, gate), gate.session() as conn:
         conn.run("BEGIN")
         conn.run("SELECT 1")
         console = Console(gate)
@@ -98,7 +102,7 @@ def test_pools_stats_and_servers_show_an_open_transaction():
 
 
 def test_only_admin_users_and_stats_users_have_access():
-    with served() as (_, gate):
+    with cluster_and_proxy() as (_, gate):
         assert Console(gate, "watcher").refusal("PAUSE") == "admin access needed"
         assert Console(gate, "watcher").ask("SHOW VERSION")[0]["version"].startswith("PgBouncer 1.18.0")
         for user, password, message in (("other", "secret", "not allowed"), ("admin", "guess", "authentication failed"),
@@ -112,7 +116,7 @@ def test_only_admin_users_and_stats_users_have_access():
 
 
 def test_invalid_commands_get_the_errors_of_pgbouncer():
-    with served() as (_, gate):
+    with cluster_and_proxy() as (_, gate):
         console = Console(gate)
         assert console.refusal("SELECT 1") == "invalid command 'SELECT 1', use SHOW HELP;"
         assert console.refusal("SHOW NOPE") == "invalid command 'SHOW nope', use SHOW HELP;"
@@ -123,7 +127,7 @@ def test_invalid_commands_get_the_errors_of_pgbouncer():
 
 
 def test_pause_holds_transactions_and_resume_lets_them_go():
-    with served() as (_, gate), gate.session() as busy, gate.session() as idle:
+    with cluster_and_proxy() as (_, gate), gate.session() as busy, gate.session() as idle:
         console, helper = Console(gate), Console(gate)
         idle.one("SELECT 1")
         busy.run("BEGIN")
@@ -145,7 +149,7 @@ def test_pause_holds_transactions_and_resume_lets_them_go():
 
 
 def test_kill_ends_sessions_and_reconnect_replaces_server_connections():
-    with served() as (_, gate), gate.session() as conn:
+    with cluster_and_proxy() as (_, gate), gate.session() as conn:
         console = Console(gate)
         before = conn.one("SELECT pg_backend_pid() + 0")
         console.ask("RECONNECT")
@@ -160,7 +164,7 @@ def test_kill_ends_sessions_and_reconnect_replaces_server_connections():
 
 
 def test_debians_pgbouncer_exporter_reads_the_console():
-    with served() as (_, gate), gate.session() as conn:
+    with cluster_and_proxy() as (_, gate), gate.session() as conn:
         conn.one("SELECT 1")
         directory, port = harness.make_directory(), harness.hold_port()
         # Debian 12 and 13 have different programs of this name.
@@ -197,7 +201,7 @@ def start_pause(console: Console, command: str = "PAUSE", is_cancelled: bool = F
 def test_pause_waits_for_a_session_that_keeps_its_server_connection():
     """The session keeps the connection because of session pooling, or because it is pinned."""
     for mode, before in (("session", "SELECT 1"), ("transaction", "CREATE TEMP TABLE t (i int)")):
-        with served(pool_mode=mode) as (_, gate):
+        with cluster_and_proxy(pool_mode=mode) as (_, gate):
             conn = gate.session()
             conn.run(before)
             pause = start_pause(Console(gate))
@@ -207,7 +211,7 @@ def test_pause_waits_for_a_session_that_keeps_its_server_connection():
 
 
 def test_a_pipelined_query_holds_no_server_connection_during_a_pause():
-    with served() as (cluster, gate):
+    with cluster_and_proxy() as (cluster, gate):
         client, console = gate.wire(), Console(gate)
         with cluster.primary.session() as holder:
             holder.run("SELECT pg_advisory_lock(1)")
@@ -221,7 +225,7 @@ def test_a_pipelined_query_holds_no_server_connection_during_a_pause():
 
 
 def test_a_paused_database_disturbs_no_other():
-    with served() as (cluster, gate), gate.session() as busy:
+    with cluster_and_proxy() as (cluster, gate), gate.session() as busy:
         cluster.primary.run('CREATE DATABASE "Other"')
         with gate.session(dbname="Other") as other:
             pid = other.one("SELECT pg_backend_pid() + 0")
@@ -243,7 +247,7 @@ def test_a_paused_database_disturbs_no_other():
 
 
 def test_a_shutdown_ends_a_pause():
-    with served() as (_, gate):
+    with cluster_and_proxy() as (_, gate):
         held, console = gate.wire(), Console(gate)
         held.query("SELECT 1")
         console.ask("PAUSE")
@@ -256,12 +260,12 @@ def test_a_shutdown_ends_a_pause():
 
 
 def test_the_console_is_available_at_max_client_connections():
-    with served(max_client_connections=2) as (_, gate), gate.session(), gate.session():
+    with cluster_and_proxy(max_client_connections=2) as (_, gate), gate.session(), gate.session():
         assert Console(gate).ask("SHOW VERSION")
 
 
 def test_queries_answered_without_a_server_are_counted():
-    with served(memory_cache_enabled="on") as (_, gate), gate.session() as conn:
+    with cluster_and_proxy(memory_cache_enabled="on") as (_, gate), gate.session() as conn:
         for _ in range(20):
             conn.one("SELECT 1")
         assert int(conn.rows("SHOW POOL_CACHE")[0][0]) > 0
@@ -270,8 +274,8 @@ def test_queries_answered_without_a_server_are_counted():
 
 
 def test_the_console_answers_without_any_backend():
-    with served(waits=False, backend_hostname0=None, backend_port0=None, backend_weight0=None,
-                backend_application_name0=None, database_alias_list="shop:postgres") as (_, gate):
+    with cluster_and_proxy(waits=False, backend_hostname0=None, backend_port0=None, backend_weight0=None,
+                           backend_application_name0=None, database_alias_list="shop:postgres") as (_, gate):
         harness.wait_for_port(gate.port)
         console = Console(gate)
         ports = {row["name"]: row["port"] for row in console.ask("SHOW DATABASES")}

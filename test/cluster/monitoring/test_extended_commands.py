@@ -15,10 +15,10 @@ from gate import Gate
 from wire import FLUSH, SYNC, bind, close_portal, close_statement, describe_portal, describe_statement, execute, parse
 
 STANDBYS = 1
-TABLES = ("status", "pools", "processes", "nodes", "version", "cache", "health_check_stats", "backend_stats", "pins",
-          "recovery", "failovers", "watchdog", "queries")
-SETUPS = ({"weights": (1, 0)}, {"pool_mode": "transaction"},
-          {"pool_mode": "transaction", "resolve_commits": "on", "memory_cache_enabled": "on"})
+SHOW_POOL_SUFFIXES = ("status", "pools", "processes", "nodes", "version", "cache", "health_check_stats",
+                      "backend_stats", "pins", "recovery", "failovers", "watchdog", "queries")
+PROXY_CONFIGURATIONS = ({"weights": (1, 0)}, {"pool_mode": "transaction"},
+                        {"pool_mode": "transaction", "resolve_commits": "on", "memory_cache_enabled": "on"})
 
 
 def prepare(cluster):
@@ -26,7 +26,7 @@ def prepare(cluster):
     cluster.wait_for_replay()
 
 
-def run(sql: str) -> bytes:
+def request_without_sync(sql: str) -> bytes:
     return parse(sql) + bind() + describe_portal() + execute()
 
 
@@ -44,13 +44,13 @@ def columns(answer: wire.Answer) -> list[tuple[bytes, int, int]]:
     return found
 
 
-def outline(answer: wire.Answer) -> tuple:
+def reply_summary(answer: wire.Answer) -> tuple:
     return answer.kinds, answer.error and answer.error["C"], answer.status
 
 
 def test_every_command_returns_what_a_simple_query_returns(cluster):
     with Gate(cluster) as gate, gate.wire() as client:
-        for sql in (*(f"SHOW pool_{each}" for each in TABLES), "PGPOOL SHOW ALL", "pgpool show port;",
+        for sql in (*(f"SHOW pool_{each}" for each in SHOW_POOL_SUFFIXES), "PGPOOL SHOW ALL", "pgpool show port;",
                     "EXPLAIN (ROUTE) SELECT * FROM t"):
             described = client.ask(parse(sql, sql), describe_statement(sql), SYNC)
             assert described.kinds == "1tTZ", sql
@@ -71,14 +71,15 @@ def test_a_prepared_command_runs_at_each_execute_and_only_then(cluster):
                           bind(statement="set"), describe_portal(), SYNC).kinds == "1tn2nZ"
         assert client.ask(show).one == "0"
         assert client.ask(bind(statement="set"), execute(), show).one == "77s"
-        assert client.ask(run("PGPOOL RESET ALL"), show).one == "0"
+        assert client.ask(request_without_sync("PGPOOL RESET ALL"), show).one == "0"
 
 
 def test_rows_are_fetched_in_parts(cluster):
     with Gate(cluster, pool_mode="transaction") as gate, gate.wire() as client:
         wanted = client.query("SHOW POOL_STATUS").rows
-        first = client.ask(run("BEGIN"), parse("SHOW POOL_STATUS"), bind(portal="p"), execute("p", 2), SYNC)
-        assert outline(first) == ("12nC12DDsZ", None, "T")
+        first = client.ask(request_without_sync("BEGIN"), parse("SHOW POOL_STATUS"), bind(portal="p"), execute("p", 2),
+                           SYNC)
+        assert reply_summary(first) == ("12nC12DDsZ", None, "T")
         client.query("SELECT 1")
         second = client.send(execute("p", 3), FLUSH).answer(until="sE")
         rest = client.ask(execute("p"), execute("p"), SYNC)
@@ -103,20 +104,25 @@ def test_binary_values_are_those_of_postgresql(cluster):
             assert [each[1:] for each in columns(found)] == [each[1:] for each in columns(wanted)]
 
 
-def steps(show: str, unknown: str) -> list[bytes]:
-    usual = [run(show), run(show), run("SELECT 1"), run("DELETE FROM empty"), run("BEGIN"), run("COMMIT"), FLUSH,
-             run("ROLLBACK"), close_statement("s") + parse(show, "s"), close_statement("s") + parse("SELECT 1", "s"),
-             bind(statement="s") + execute(), describe_statement("s"), run("SET work_mem = 999"),
+def request_fragments(show: str, unknown: str) -> list[bytes]:
+    usual = [request_without_sync(show), request_without_sync(show), request_without_sync("SELECT 1"),
+             request_without_sync("DELETE FROM empty"), request_without_sync("BEGIN"), request_without_sync("COMMIT"),
+             FLUSH, request_without_sync("ROLLBACK"), close_statement("s") + parse(show, "s"),
+             close_statement("s") + parse("SELECT 1", "s"),
+             bind(statement="s") + execute(), describe_statement("s"), request_without_sync("SET work_mem = 999"),
              close_portal("p") + parse(show) + bind(portal="p") + execute("p", 1)]
     return 3 * usual + [
         parse(show, "s"), parse("SELECT 1", "s"), close_statement("s"), bind(statement="s", portal="p"), execute("p"),
-        describe_portal("p"), close_portal("p"), run("SELECT 1 / 0"), run(unknown), run("DEALLOCATE s"),
-        parse(show) + bind("1"), parse(show) + bind_formats(0, 0), run(f"{show}; SELECT 1"), describe_statement()]
+        describe_portal("p"), close_portal("p"), request_without_sync("SELECT 1 / 0"), request_without_sync(unknown),
+        request_without_sync("DEALLOCATE s"),
+        parse(show) + bind("1"), parse(show) + bind_formats(0, 0), request_without_sync(f"{show}; SELECT 1"),
+        describe_statement()]
 
 
 def test_random_requests_are_answered_as_postgresql_answers_its_own_show(cluster):
-    pairs = list(zip(steps("SHOW POOL_VERSION", "PGPOOL SHOW none"), steps("SHOW port", "SHOW none"), strict=True))
-    for seed, setup in enumerate(SETUPS):
+    pairs = list(zip(request_fragments("SHOW POOL_VERSION", "PGPOOL SHOW none"),
+                     request_fragments("SHOW port", "SHOW none"), strict=True))
+    for seed, setup in enumerate(PROXY_CONFIGURATIONS):
         rng = random.Random(seed)
         with Gate(cluster, **setup) as gate, gate.wire() as client, wire.Wire(cluster.primary.port) as direct:
             direct.log_in(user="postgres")
@@ -126,7 +132,7 @@ def test_random_requests_are_answered_as_postgresql_answers_its_own_show(cluster
                 for side, each in enumerate((client, direct)):
                     each.send(*(pair[side] for request in requests for pair in request))
                 for request in requests:
-                    found, wanted = outline(client.answer()), outline(direct.answer())
+                    found, wanted = reply_summary(client.answer()), reply_summary(direct.answer())
                     assert found == wanted, (setup, [pair[0] for pair in request])
                 if wanted[2] == "E" and rng.random() < 0.6:
                     assert client.query("COMMIT").tags == direct.query("COMMIT").tags
@@ -134,15 +140,17 @@ def test_random_requests_are_answered_as_postgresql_answers_its_own_show(cluster
 
 def test_a_failed_command_rolls_back_its_request(cluster):
     with Gate(cluster) as gate, gate.wire() as client:
-        insert = run("INSERT INTO t VALUES (1)")
-        assert client.ask(insert, run("PGPOOL SET port = 1"), insert, SYNC).error["C"] == "55P02"
-        assert not client.ask(insert, run("SHOW POOL_PROCESSES"), insert, SYNC).error
+        insert = request_without_sync("INSERT INTO t VALUES (1)")
+        assert client.ask(insert, request_without_sync("PGPOOL SET port = 1"), insert, SYNC).error["C"] == "55P02"
+        assert not client.ask(insert, request_without_sync("SHOW POOL_PROCESSES"), insert, SYNC).error
         assert client.query("DELETE FROM t").tags == ["DELETE 2"]
 
 
 def test_a_long_pipeline_keeps_its_order(cluster):
     with Gate(cluster) as gate, gate.wire() as client:
-        client.exchange(b"".join(run(f"SELECT {i}{' ' * 900}") + run("PGPOOL SHOW port") for i in range(300)) + SYNC)
+        client.exchange(b"".join(
+            request_without_sync(f"SELECT {i}{' ' * 900}") + request_without_sync("PGPOOL SHOW port")
+            for i in range(300)) + SYNC)
         assert client.answer().rows == [(str(each),) for i in range(300) for each in (i, gate.port)]
 
 
@@ -178,10 +186,10 @@ def test_bad_requests_get_an_error(cluster):
     with Gate(cluster, prepared_statement_size_max="1MB") as gate, gate.wire() as client, gate.wire() as copying:
         show = parse("SHOW POOL_NODES")
         for request, code in ((show + bind_formats(2), "22023"), (show + wire.message(b"B", bytes(3)), "08P01"),
-                              (run("PGPOOL RESET ALL") + execute(), "55000"),
+                              (request_without_sync("PGPOOL RESET ALL") + execute(), "55000"),
                               (show + b"".join(bind(portal=f"p{i}") for i in range(17)), "54000")):
-            assert outline(client.ask(request, SYNC))[1:] == (code, "I")
-        copying.send(run("COPY t FROM STDIN"), run("SHOW POOL_NODES"), SYNC)
+            assert reply_summary(client.ask(request, SYNC))[1:] == (code, "I")
+        copying.send(request_without_sync("COPY t FROM STDIN"), request_without_sync("SHOW POOL_NODES"), SYNC)
         assert copying.answer(until="E").error["C"] == "08P01"
         errors = (client.ask(parse("SHOW POOL_NODES" + " " * 9000, f"s{i}"), SYNC).error for i in range(200))
         assert next(filter(None, errors))["C"] == "53200"
@@ -191,7 +199,8 @@ def test_commands_need_no_server():
     with harness.Cluster(0) as cluster, Gate(cluster, pool_mode="transaction") as gate, gate.wire() as client:
         client.ask(parse("SELECT 1", "old"), SYNC)
         cluster.primary.stop()
-        assert client.ask(close_statement("old"), close_portal("old"), run("SHOW POOL_NODES"), run("SHOW POOL_VERSION"),
+        assert client.ask(close_statement("old"), close_portal("old"), request_without_sync("SHOW POOL_NODES"),
+                          request_without_sync("SHOW POOL_VERSION"),
                           SYNC).kinds == "3312TDC12TDCZ"
         assert client.send(parse("SHOW POOL_NODES", "s"), describe_statement("s"), FLUSH).answer("TE").kinds == "1tT"
         assert client.ask(bind(statement="s"), execute(), SYNC).kinds == "2DCZ"
