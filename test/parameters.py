@@ -11,8 +11,8 @@ READERS_IN_CONFIG = ("parameters/settings.cpp", "parameters/database_names.cpp")
 # Parameters that take effect while the configuration is loaded.
 READ_AT_LOAD = {"replication_mode": "load/cross_checks.cpp", "heartbeat_port": "load/load.cpp"}
 # These files only display parameters, so their reads do not count.
-REPORTERS = re.compile(r"admin/(check/|init/|show/pool_status)")
-ROW = re.compile(r"^    (?:row|slot)<[^>]*?(\w+)>\((.*?)(?=^    (?:row|slot)<|^};)", re.MULTILINE | re.DOTALL)
+DISPLAY_ONLY_FILES = re.compile(r"admin/(check/|init/|show/pool_status)")
+PARAMETER_ROW = re.compile(r"^    (?:row|slot)<[^>]*?(\w+)>\((.*?)(?=^    (?:row|slot)<|^};)", re.MULTILINE | re.DOTALL)
 
 
 def without_comments(text):
@@ -23,8 +23,8 @@ def members_read_in(code):
     return set(re.findall(r"(?:(?<=[\w)\]])\.|->|&\w+::)(\w+)", without_comments(code)))
 
 
-def problems(tables, read):
-    rows = ROW.findall(tables)
+def find_problems(tables, read):
+    rows = PARAMETER_ROW.findall(tables)
     if not rows:
         yield "no row of a parameter was found"
     for member, rest in rows:
@@ -39,15 +39,15 @@ def problems(tables, read):
 
 def main():
     paths = [path for folder in ("core", "routing", "ha", "admin") for path in (ROOT / folder).rglob("*.[hc]pp")
-             if not REPORTERS.search(str(path))] + [ROOT / "config" / name for name in READERS_IN_CONFIG]
+             if not DISPLAY_ONLY_FILES.search(str(path))] + [ROOT / "config" / name for name in READERS_IN_CONFIG]
     read = members_read_in("\n".join(path.read_text() for path in paths))
     tables = "\n".join(path.read_text() for path in sorted((ROOT / "config").rglob("parameters_*.cpp")))
-    planted = ('    row<&settings::never_read>("never_read", "", ""),\n'
-               '    row<&settings::max_pool>("max_pool", "", "").without_effect(""),\n};')
-    if len(list(problems(planted, read))) != 2:
+    faulty_rows = ('    row<&settings::never_read>("never_read", "", ""),\n'
+                   '    row<&settings::max_pool>("max_pool", "", "").without_effect(""),\n};')
+    if len(list(find_problems(faulty_rows, read))) != 2:
         sys.exit("the check does not find planted faults")
-    found = list(problems(tables, read))
-    print(*found, f"{len(ROW.findall(tables))} rows, {len(found)} problems", sep="\n")
+    found = list(find_problems(tables, read))
+    print(*found, f"{len(PARAMETER_ROW.findall(tables))} rows, {len(found)} problems", sep="\n")
     sys.exit(1 if found else 0)
 
 

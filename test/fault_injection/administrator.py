@@ -18,7 +18,7 @@ from .proxies import STARTUP_GRACE, Proxies, is_in_use
 
 WRITE_TIMEOUT = STARTUP_GRACE + 1  # seconds without a write before the administrator looks for a hint
 WAITS_MAX = 7  # this many timeouts without any hint count as an outage
-ACTIONS_MAX = 8
+ACTIONS_MAX = 8  # repairs and hints to try before giving up
 PCP_LETTERS = {"promote": "J", "attach": "C", "detach": "D"}
 
 
@@ -30,7 +30,7 @@ class Administrator:
         self._observer = observer
         self._history = history
         self._note = note
-        self._turns = itertools.count()
+        self._round_robin = itertools.count()
         self._may_be_paused = False
 
     def command(self, name: str, server: Server, *, switchover: bool = False, is_hinted: bool = False) -> str:
@@ -38,7 +38,7 @@ class Administrator:
         running = self._proxies.running()
         if not running or server not in self._cluster.backends:
             return "not sent"
-        proxy = running[next(self._turns) % len(running)]
+        proxy = running[next(self._round_robin) % len(running)]
         was_blocked = name == "promote" and self._blocked_hint() is not None
         # Attaching a server that is not in recovery also asks pgtorii to use it as the primary.
         names_primary = name == "attach" and not server.is_standby and server is not self._observer.primary
@@ -84,7 +84,7 @@ class Administrator:
     def fail_over_by_hand(self) -> None:
         """Promotes the best standby if pgtorii has no primary because it is down or detached."""
         def is_needed() -> bool:
-            old, views = self._observer.primary, self._proxies.views()
+            old, views = self._observer.primary, self._proxies.server_views()
             return (bool(views) and all(view and not is_in_use(view, view["primary"]) for view in views)
                     and (old.value("SELECT 1") is None or views[0]["servers"][old.node]["reason"] == "detached"))
         if not wait_for(lambda: not is_needed(), 0.7) and (best := self._best_standby()) and not self.promote(best):
@@ -126,7 +126,7 @@ class Administrator:
                     primary.create_slot_for(server)
                     wait_for(server.upstream, 5)
         for server in others:
-            if server.upstream() and not all(is_in_use(view, server.node) for view in self._proxies.views()):
+            if server.upstream() and not all(is_in_use(view, server.node) for view in self._proxies.server_views()):
                 self.command("attach", server)
 
     def scripts_are_idle(self) -> bool:
@@ -160,19 +160,19 @@ class Administrator:
                 self.repair(keeps_cascade=False)
             elif hint := self._blocked_hint() or self._logged_hint():
                 attempts[hint] += 1
-                error = self._follow(hint)
+                error = self._follow_hint(hint)
                 # A single refusal proves nothing: the state may have changed since the hint was read.
                 if attempts[hint] >= (2 if error else 3) and not self.wait_for_writes(WRITE_TIMEOUT):
                     return self._give_up("hint does not work", f'"{hint}": {error or "accepted without effect"}')
             else:
                 waits += 1
-        if self._commits_wait() and not attempts:
+        if self._has_waiting_commits() and not attempts:
             return self._give_up("commits wait without a warning", "the primary lacks synchronous standbys")
         errors = [each.error for each in self._history.writes if each.error]
         return self._give_up("writes do not resume", f"last error: {errors[-1] if errors else 'none'}")
 
     def _rejoin(self, server: Server, primary: Server, is_stable) -> bool:
-        """Returns whether the server streams from the primary afterwards."""
+        """Runs `pgtorii rejoin` on the server. Returns whether it streams from the primary afterwards."""
         server.kill()
         archive, pending = self._cluster.archive, pending_segments(server.directory)
         outcome = server.run_rejoin([each.gate for each in self._proxies], "--allow-basebackup", "--discard-newer",
@@ -194,11 +194,12 @@ class Administrator:
         return False
 
     def _give_up(self, kind: str, text: str) -> bool:
-        shown = [[each["reason"] or each["role"] for each in view.get("servers", ())] for view in self._proxies.views()]
+        shown = [[each["reason"] or each["role"] for each in view.get("servers", ())]
+                 for view in self._proxies.server_views()]
         self._history.incidents.append(Finding(kind, time.time(), f"{text}; pgtorii shows {shown}"))
         return False
 
-    def _follow(self, hint: str) -> str:
+    def _follow_hint(self, hint: str) -> str:
         self._note(f"following the hint: {hint}")
         self.counts["hints followed"] += 1
         name, node = messages.command_in(hint)
@@ -214,23 +215,26 @@ class Administrator:
         return error
 
     def _blocked_hint(self) -> str | None:
+        """Returns the hint of the latest blocked failover that names a command, or None."""
         return next((each["hint"] for each in reversed(self._proxies.open_events())
                      if each["outcome"] == "blocked" and messages.command_in(each.get("hint") or "")), None)
 
     def _logged_hint(self) -> str | None:
-        """The latest command in a warning, unless a write or a change of primary has made it obsolete."""
+        """Returns the latest warning's hint that names a command, unless a write or a new primary has made it
+        obsolete."""
         log = self._proxies.log(current_processes=True)
         progress = [*(each.row for each in self._history.acknowledged()), *messages.reports_in(log)]
         since = max((each.time for each in progress), default=0)
         return next((each.hint for each in reversed(log)
                      if each.level == "WARNING" and each.time >= since and messages.command_in(each.hint)), None)
 
-    def _commits_wait(self) -> bool:
+    def _has_waiting_commits(self) -> bool:
         return bool(self._observer.primary.value("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
 
     def _asks_for_standbys(self) -> bool:
-        if not self._history.expects_reports:  # A release that logs no change of the primary lacks this warning, too.
-            return self._commits_wait()
+        """Whether pgtorii has warned that commits wait for synchronous standbys."""
+        if not self._history.expects_reports:  # A release that logs no change of the primary lacks the warning below.
+            return self._has_waiting_commits()
         text = f"commits on node {self._proxies.primary()} wait for synchronous standbys"
         return any(each.level == "WARNING" and text in each.text for each in self._proxies.log(current_processes=True))
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import harness
 
-SEGMENT_MEGABYTES = 1  # Each timeline begins with a segment of its own, and pg_rewind copies them all.
+SEGMENT_MEGABYTES = 1  # Small, because each timeline begins a new segment, and pg_rewind copies them all.
 
 
 def pending_segments(data_directory: Path) -> list[str]:
@@ -33,6 +33,7 @@ class Archive:
 
     @contextlib.contextmanager
     def broken(self):
+        """Makes archive_command fail during the block."""
         (self._directory / "broken").touch()
         try:
             yield

@@ -1,4 +1,4 @@
-"""Holds a single failure of a healthy cluster until writes resume, and records what happened."""
+"""Checks that writes resume while a single failure of an otherwise healthy cluster lasts."""
 
 import contextlib
 import time
@@ -12,11 +12,11 @@ from .proxies import Proxies, is_in_use
 from .schedule import Event
 
 OUTAGE_LIMIT = 40  # seconds, which also suffice on a busy machine
-EXCUSED_LIMIT = 2  # if writes need not resume
-HEALTH_LIMIT = 8
+EXCUSED_LIMIT = 2  # seconds to wait if the configuration permits an outage
+HEALTH_LIMIT = 8  # seconds to wait for a healthy cluster before the failure
 
 
-class Availability:
+class AvailabilityCheck:
     def __init__(self, cluster: Cluster, proxies: Proxies, administrator: Administrator, note):
         self._cluster = cluster
         self._proxies = proxies
@@ -26,7 +26,7 @@ class Availability:
         self._survivors: list[Server] = []  # the backends that can still replay WAL
 
     @contextlib.contextmanager
-    def judging(self, event: Event, failing: Server | None, primary: Server):
+    def checking_round(self, event: Event, failing: Server | None, primary: Server):
         """Checks availability during the event's round, provided that the cluster is healthy beforehand."""
         with contextlib.ExitStack() as stack:
             try:
@@ -62,22 +62,22 @@ class Availability:
             row = history.acknowledged()[-1].row
             standbys = [each for each in self._survivors if each.node != row.node]
 
-            def lacking() -> list[int]:
+            def nodes_without_row() -> list[int]:
                 return [each.node for each in standbys if not each.value(f"SELECT 1 FROM writes WHERE id = {row.id}")]
-            if not wait_for(lambda: not lacking(), OUTAGE_LIMIT / 2):
-                failure.left_behind = lacking()
+            if not wait_for(lambda: not nodes_without_row(), OUTAGE_LIMIT / 2):
+                failure.left_behind = nodes_without_row()
                 failure.is_unconfirmed = (len(failure.left_behind) == len(self._cluster.servers) - 2
                                           and bool(self._cluster.servers[row.node].synchronous_standby_names()))
         failure.time = time.time()
         history.single_failures.append(failure)
 
     def _is_healthy(self, primary: Server) -> bool:
-        cluster, views = self._cluster, self._proxies.views()
+        cluster, views = self._cluster, self._proxies.server_views()
         if (self._proxies.primary() != primary.node or not self._administrator.scripts_are_idle()
                 or not all(is_in_use(view, each.node) for view in views for each in cluster.backends)
                 or not all(each.replicates(primary, True) for each in cluster.servers if each is not primary)):
             return False
-        if cluster.is_setting_owned:
+        if cluster.proxy_manages_sync:
             names = primary.synchronous_standby_names()
             if any(each.upstream() is primary and each.name not in names for each in cluster.backends):
                 return False

@@ -8,7 +8,7 @@ import time
 from .connection import ALL_ROWS, NODE, Connection, Failed, parse_row, parse_rows
 from .history import ACKNOWLEDGED, ROLLED_BACK, UNKNOWN, DirectWrite, History, Snapshot, Write
 
-PAUSE = 0.15  # seconds between statements
+INTERVAL = 0.15  # seconds between statements
 TIMEOUT = 12  # seconds until a client gives up its connection
 QUERY_TIMEOUT = 0.7  # seconds until a client that cancels does so
 DIRECT_LINGER = 3  # seconds for which the direct client stays with a former primary
@@ -32,10 +32,10 @@ class Clients:
 
     def write_directly(self, primary_port) -> None:
         """Writes like a scheduled job on the primary's host, which a network partition does not affect."""
-        while not self._stopping.wait(2 * PAUSE):
+        while not self._stopping.wait(2 * INTERVAL):
             port, seen = primary_port(), time.monotonic()
             with contextlib.suppress(Failed), Connection(port, "application", TIMEOUT) as connection:
-                while not self._stopping.wait(PAUSE / 2) and time.monotonic() < seen + DIRECT_LINGER:
+                while not self._stopping.wait(INTERVAL / 2) and time.monotonic() < seen + DIRECT_LINGER:
                     if primary_port() == port:
                         seen = time.monotonic()
                     if time.monotonic() >= self.idle_until:
@@ -50,19 +50,19 @@ class Clients:
                            f"FROM generate_series(1, {int(seconds * 100)})")
 
     def _run(self, proxy: int, step, steps_per_connection: int | None) -> None:
-        while not self._stopping.wait(PAUSE):
+        while not self._stopping.wait(INTERVAL):
             try:
                 with Connection(self._ports[proxy], "application", TIMEOUT) as connection:
                     for _ in itertools.islice(itertools.count(), steps_per_connection):
                         if time.monotonic() >= self.idle_until:
-                            self._attempt(step, connection, proxy)
-                        if self._stopping.wait(PAUSE):
+                            self._run_step(step, connection, proxy)
+                        if self._stopping.wait(INTERVAL):
                             return
             except Failed:
                 continue
 
     @staticmethod
-    def _attempt(step, connection: Connection, proxy: int) -> None:
+    def _run_step(step, connection: Connection, proxy: int) -> None:
         try:
             step(connection, proxy)
         except Failed as failure:
@@ -82,10 +82,10 @@ class Clients:
         try:
             if in_transaction:
                 connection.run("BEGIN")
-            ((own, others),) = connection.run(f"INSERT INTO writes VALUES ({number}) RETURNING writes, {ALL_ROWS}",
-                                              extended=number % 5 < 2).rows
+            ((new_row, others),) = connection.run(f"INSERT INTO writes VALUES ({number}) RETURNING writes, {ALL_ROWS}",
+                                                  extended=number % 5 < 2).rows
             if in_transaction:
-                time.sleep(PAUSE)
+                time.sleep(INTERVAL)
                 may_commit = True
                 if connection.run("COMMIT").tags != ["COMMIT"]:
                     raise Failed("COMMIT returned ROLLBACK", {"S": "ERROR", "C": "40000"})
@@ -94,7 +94,7 @@ class Clients:
             outcome = UNKNOWN if may_commit and not is_definite else ROLLED_BACK
             self._history.writes.append(Write(number, outcome, error=str(failure), was_canceled=canceled.is_set()))
             raise
-        row = parse_row(own)
+        row = parse_row(new_row)
         snapshot = Snapshot(sent, time.time(), proxy, row.node, parse_rows(others) | {row})
         self._history.writes.append(Write(number, ACKNOWLEDGED, row, snapshot, was_canceled=canceled.is_set()))
 

@@ -1,4 +1,4 @@
-"""The PostgreSQL servers of a layout. Their methods may be called concurrently, and in any state of the server."""
+"""The PostgreSQL servers of a fault run. Their methods may be called concurrently, and in any state of the server."""
 
 import contextlib
 import ctypes
@@ -36,7 +36,7 @@ _IPC_RMID = 0
 
 
 def wait_for(condition, seconds: float) -> bool:
-    """Unlike harness.wait_until(), a timeout is not an error."""
+    """Returns whether the condition becomes true in time. Unlike harness.wait_until(), a timeout is not an error."""
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > deadline:
@@ -72,7 +72,7 @@ class Server(harness.Server):
             self.is_frozen = False
             command = [self.cluster.programs / "postgres", "-D", self.directory, "-p", self.port,
                        "-k", self.cluster.directory, "-c", f"cluster_name={self.node}"]
-            if not self.cluster.is_setting_owned:
+            if not self.cluster.proxy_manages_sync:
                 names = self.cluster.layout.synchronous_standby_names(self.node)
                 command += ["-c", f"synchronous_standby_names={names}"]
             launcher = self.party.launcher(as_owner=True) if self.party else []
@@ -85,7 +85,7 @@ class Server(harness.Server):
             self.launch()
 
     def kill(self) -> None:
-        """Also removes the server's System V shared memory segment, which would otherwise be left behind."""
+        """Kills the server, and removes its System V shared memory segment, which would otherwise be left behind."""
         with self._lock:
             if not self.is_running:
                 return
@@ -201,7 +201,7 @@ class Server(harness.Server):
 
     @property
     def is_disconnected(self) -> bool:
-        """Whether follow(None) is still in effect."""
+        """Whether primary_conninfo is still empty, as follow(None) left it."""
         with contextlib.suppress(OSError):
             return ("primary_conninfo = ''\n" in (self.directory / RECOVERY_FILE).read_text()
                     and "primary_conninfo" not in (self.directory / "postgresql.auto.conf").read_text())
@@ -243,7 +243,7 @@ class Server(harness.Server):
 
 class Cluster(harness.Cluster):
     def __init__(self, layout: Layout, history: History, settings: dict, links: Links | None = None,
-                 is_setting_owned: bool = False):
+                 proxy_manages_sync: bool = False):
         self.settings = SETTINGS | settings
         self.archive = Archive() if layout.archive else None
         if self.archive:
@@ -251,7 +251,7 @@ class Cluster(harness.Cluster):
         if layout.limits_wal:
             self.settings |= dict.fromkeys(("wal_keep_size", "max_slot_wal_keep_size"), f"{WAL_LIMIT_MEGABYTES}MB")
         self.links = links
-        self.is_setting_owned = is_setting_owned  # pgtorii writes synchronous_standby_names.
+        self.proxy_manages_sync = proxy_manages_sync  # pgtorii writes synchronous_standby_names.
         self.restart_command: str | None = None
         self.layout = layout
         self.history = history
@@ -292,6 +292,7 @@ class Cluster(harness.Cluster):
             yield
 
     def has_script_for(self, server: Server) -> bool:
+        """Whether follow_primary.sh is running for this server."""
         return self.scripts is not None and any(name == "follow_primary" and arguments["d"] == str(server.node)
                                                 for name, arguments in self.scripts.running())
 

@@ -29,7 +29,7 @@ class Connection:
             raise Failed(str(error)) from None
         self._wire.socket.settimeout(timeout)
         try:
-            self._welcome = self._exchange(wire.start_up(user=user, database="postgres"))
+            self._login_reply = self._exchange(wire.start_up(user=user, database="postgres"))
         except Failed:
             self.close()
             raise
@@ -60,7 +60,7 @@ class Connection:
 
     def _cancel(self, expired: threading.Event) -> None:
         expired.set()
-        key = next(each.body for each in self._welcome.messages if each.kind == "K")
+        key = next(each.body for each in self._login_reply.messages if each.kind == "K")
         with contextlib.suppress(OSError), wire.Wire(self._port) as request:
             request.socket.settimeout(3)
             request.send(wire.cancel_request(int.from_bytes(key[:4], "big"), key[4:])).socket.recv(1)

@@ -5,7 +5,7 @@ import signal
 import time
 
 from .administrator import Administrator
-from .availability import Availability
+from .availability import AvailabilityCheck
 from .clients import Clients
 from .cluster import LOCAL_COMMIT, WAL_LIMIT_MEGABYTES, Cluster, Server, wait_for
 from .connection import Failed
@@ -16,7 +16,7 @@ from .schedule import Event
 
 class Events:
     def __init__(self, cluster: Cluster, proxies: Proxies, observer: PrimaryWatch, administrator: Administrator,
-                 clients: Clients, availability: Availability):
+                 clients: Clients, availability: AvailabilityCheck):
         self._availability = availability
         self._clients = clients
         self._cluster = cluster
@@ -25,48 +25,50 @@ class Events:
         self._administrator = administrator
 
     def idle(self, event: Event, _) -> None:
-        """Clients send no statements, so neither their errors nor their WAL help pgtorii."""
+        """Pauses the clients, so that neither their errors nor their WAL help pgtorii to detect a failure."""
         self._clients.idle_until = time.monotonic() + event.seconds
         time.sleep(event.seconds)
 
     def batch(self, event: Event, _) -> None:
+        """Runs one long statement that keeps writing WAL."""
         self._clients.run_batch(event.seconds)
 
-    def _hold(self, event: Event) -> None:
+    def _keep_fault(self, event: Event) -> None:
+        """Waits for the event's duration. If it is the only failure, also waits for writes to resume."""
         time.sleep(event.seconds)
         if event.is_single:
             self._availability.wait_for_recovery()
 
-    # Links -----------------------------------------------------------------------------------------------------------
+    # Network links ---------------------------------------------------------------------------------------------------
 
     def cut_from_proxy(self, event: Event, server: Server) -> None:
-        self._cut(event, server, [each.gate for each in self._proxies.select(event.option or "all")])
+        self._cut_network(event, server, [each.gate for each in self._proxies.select(event.option or "all")])
 
     def cut_from_upstream(self, event: Event, server: Server) -> None:
-        self._cut(event, server, [self._upstream_of(server)])
+        self._cut_network(event, server, [self._upstream_of(server)])
 
     def cut_from_standby(self, event: Event, server: Server) -> None:
         """Cuts a network link that may be needed only after a failover. The option chooses the other standby."""
         others = [each for each in self._cluster.servers if each not in (server, self._observer.primary)]
         if not others:
             raise Failed("there is no other standby")
-        self._cut(event, server, [others[0 if event.option == "first" else -1]])
+        self._cut_network(event, server, [others[0 if event.option == "first" else -1]])
 
     def isolate(self, event: Event, server: Server) -> None:
-        self._cut(event, server, [*(each.gate for each in self._proxies),
-                                  *(each for each in self._cluster.servers if each is not server)])
+        self._cut_network(event, server, [*(each.gate for each in self._proxies),
+                                          *(each for each in self._cluster.servers if each is not server)])
 
-    def _cut(self, event: Event, server: Server, others: list) -> None:
+    def _cut_network(self, event: Event, server: Server, others: list) -> None:
         if not self._cluster.links:
             raise Failed("cutting a link requires root")
         with self._cluster.links.cut(server.party, *(each.party for each in others)):
-            self._lag(event)
+            self._build_up_lag(event)
 
     # Servers ---------------------------------------------------------------------------------------------------------
 
     def kill(self, event: Event, server: Server) -> None:
         server.kill()
-        self._hold(event)
+        self._keep_fault(event)
         if event.option != "stays down":
             server.boot()
 
@@ -76,24 +78,24 @@ class Events:
 
     def freeze(self, event: Event, server: Server) -> None:
         server.freeze()
-        self._hold(event)
+        self._keep_fault(event)
         server.thaw()
 
     def freeze_postmaster(self, event: Event, server: Server) -> None:
         """Sessions and replication continue, but new connections get no answer."""
         server.freeze_postmaster()
-        self._hold(event)
+        self._keep_fault(event)
         server.thaw()
 
     def restart(self, event: Event, server: Server) -> None:
         self._shut_down(server)
-        self._hold(event)
+        self._keep_fault(event)
         server.boot()
 
     def slow_shutdown(self, event: Event, server: Server) -> None:
-        """A smart shutdown waits for a session, a fast one for the checkpointer."""
+        """Prolongs a shutdown: a smart one by an open session, a fast one by stalling the checkpointer."""
         is_smart = event.option == "smart"
-        with server.connect() if is_smart else self._stalled(server, "backend_type = 'checkpointer'"):
+        with server.connect() if is_smart else self._stalled_process(server, "backend_type = 'checkpointer'"):
             server.process.send_signal(signal.SIGTERM if is_smart else signal.SIGINT)
             time.sleep(event.seconds)
         self._shut_down(server)
@@ -118,7 +120,7 @@ class Events:
 
     @staticmethod
     @contextlib.contextmanager
-    def _stalled(server: Server, condition: str):
+    def _stalled_process(server: Server, condition: str):
         pid = server.value(f"SELECT pid FROM pg_stat_activity WHERE {condition}")
         if pid is None:
             raise Failed(f"found no process with {condition}")
@@ -131,14 +133,14 @@ class Events:
     # Replication -----------------------------------------------------------------------------------------------------
 
     def stall_sender(self, event: Event, server: Server) -> None:
-        """The standby remains connected, but receives nothing."""
-        with self._stalled(self._upstream_of(server), f"application_name = '{server.name}'"):
-            self._lag(event)
+        """Stops the standby's WAL sender: the standby remains connected, but receives nothing."""
+        with self._stalled_process(self._upstream_of(server), f"application_name = '{server.name}'"):
+            self._build_up_lag(event)
 
     def disconnect(self, event: Event, server: Server) -> None:
         upstream = self._upstream_of(server)
         server.follow(None)
-        self._lag(event)
+        self._build_up_lag(event)
         if server.is_disconnected:
             with contextlib.suppress(Failed):
                 server.follow(upstream)
@@ -155,7 +157,7 @@ class Events:
             time.sleep(event.seconds)
 
     def break_archive(self, event: Event, server: Server) -> None:
-        """The archiver falls behind by segments that precede the last checkpoint."""
+        """Makes archiving fail, so that segments from before the last checkpoint stay unarchived."""
         with self._cluster.archive.broken():
             server.switch_wal(3)
             server.query("CHECKPOINT")
@@ -170,12 +172,12 @@ class Events:
                 self._administrator.counts["invalid slots"] += len(lost)
             time.sleep(0.3)  # A standby needs the checkpoint record for its restartpoint.
 
-    def _lag(self, event: Event) -> None:
+    def _build_up_lag(self, event: Event) -> None:
         if event.option == "2 MB":
             with contextlib.suppress(Failed):
                 self._observer.primary.query(LOCAL_COMMIT,
                                              "SELECT pg_logical_emit_message(true, '', repeat('x', 2 << 20))")
-        self._hold(event)
+        self._keep_fault(event)
 
     @staticmethod
     def _upstream_of(server: Server) -> Server:
@@ -194,7 +196,7 @@ class Events:
                 write_marker(server)
 
     def switchover(self, event: Event, server: Server) -> None:
-        """While a failover is blocked, the same command overrides the refusal."""
+        """Makes the server the primary. If pgtorii is refusing a failover, the same command overrides that refusal."""
         if server not in self._cluster.backends:
             raise Failed("the server is not a backend")
         if self._cluster.layout.promotion != "by hand":
@@ -231,7 +233,8 @@ class Events:
         self._restart_proxies(event, signal.SIGINT)
 
     def empty_work_dir(self, event: Event, _) -> None:
-        """Runs alone, and only if the servers themselves show which one is the primary."""
+        """Restarts pgtorii without its state files, if the servers themselves show which one is the primary. No other
+        fault overlaps this one."""
         if not self._administrator.wait_for_writes(2) or not self._primary_is_evident():
             raise Failed("the primary could not be identified without the record")
         chosen = self._proxies.select(event.target)
@@ -250,15 +253,15 @@ class Events:
         primary = self._observer.primary
         others = [each for each in self._cluster.backends if each.is_running and each is not primary]
         standbys = [each for each in others if each.is_standby]
-        has_rival = len(standbys) < len(others)
+        has_second_primary = len(standbys) < len(others)
         return (self._proxies.primary() == primary.node and self._administrator.scripts_are_idle()
                 and all(each.upstream() in (primary, *standbys) for each in standbys)
-                and (not has_rival or bool(standbys) and self._cluster.layout.monitor != "unprivileged"))
+                and (not has_second_primary or bool(standbys) and self._cluster.layout.monitor != "unprivileged"))
 
     def _restart_proxies(self, event: Event, how: signal.Signals) -> None:
         chosen = self._proxies.select(event.target)
         for proxy in chosen:
             proxy.stop(how)
-        self._hold(event)
+        self._keep_fault(event)
         for proxy in chosen:
             proxy.start(event.option)

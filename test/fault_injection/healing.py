@@ -20,7 +20,7 @@ from .proxies import Proxies, is_in_use
 from .schedule import Layout
 from .trial import TEST_ERROR, save_logs
 
-STOPS = {"kill -9": signal.SIGKILL, "immediate shutdown": signal.SIGQUIT, "fast shutdown": signal.SIGINT}
+STOP_SIGNALS = {"kill -9": signal.SIGKILL, "immediate shutdown": signal.SIGQUIT, "fast shutdown": signal.SIGINT}
 SERVER_SETTINGS = {"max_connections": 140, "wal_keep_size": "16MB"}
 # A busy machine must cause neither a failover nor a timeout.
 PROXY_SETTINGS = {"resolve_commits": "on", "num_init_children": 40, "max_pool": 1, "health_check_timeout": 20,
@@ -28,31 +28,31 @@ PROXY_SETTINGS = {"resolve_commits": "on", "num_init_children": 40, "max_pool": 
 SHOWN_FINDINGS = 40
 
 
-def draw(seed: int, count: int, settings: dict) -> tuple[Layout, list[str]]:
-    """Every four rounds contain each kind of fault once."""
-    source = random.Random(seed)
-    pick = source.choice
+def draw_rounds(seed: int, count: int, settings: dict) -> tuple[Layout, list[str]]:
+    """Returns a random cluster layout and the fault of each round. Every four rounds contain each kind once."""
+    rng = random.Random(seed)
+    pick = rng.choice
     layout = Layout(servers=3, backends=3, replication=pick(("*", "FIRST 1", "ANY 1")), cascade=False,
                     slots=pick((False, True)), promotion="auto_promote", monitor="postgres", proxies=pick((1, 1, 1, 3)),
                     settings={**PROXY_SETTINGS, "pool_mode": ("session", "transaction")[seed % 2], **settings},
                     heals=True)
-    kinds = [*STOPS, "switchover"]
-    return layout, [kind for _ in range(0, count, len(kinds)) for kind in source.sample(kinds, len(kinds))][:count]
+    kinds = [*STOP_SIGNALS, "switchover"]
+    return layout, [kind for _ in range(0, count, len(kinds)) for kind in rng.sample(kinds, len(kinds))][:count]
 
 
-class Healing:
-    """Has the interface of trial.Trial."""
+class HealingTrial:
+    """One run of `test/faults --heal`: repeated changes of the primary. It has the same methods as trial.Trial."""
 
     def __init__(self, seed: int, rounds: int, settings: dict):
         self.seed = seed
-        self._layout, self._rounds = draw(seed, rounds, settings)
+        self._layout, self._rounds = draw_rounds(seed, rounds, settings)
         self._random = random.Random(seed)
         self._history = History(is_synchronous=True)
         self.findings = self._history.incidents
         self._cluster = Cluster(self._layout, self._history, SERVER_SETTINGS)
         self._proxies = Proxies()
         self._writers = [writers.Writer(each) for each in range(writers.COUNT)]
-        self._hurry, self._stopping = threading.Event(), threading.Event()
+        self._no_pause, self._stopping = threading.Event(), threading.Event()
         self._notes: list[tuple[float, str]] = []
         self._counts: Counter = Counter()
 
@@ -91,12 +91,12 @@ class Healing:
         self._proxies.start(self._cluster, self._history)
         self._wait_until_healthy()
         ports = [each.gate.port for each in self._proxies]
-        threads = [threading.Thread(target=each.run, args=(self._random.choice(ports), self._hurry, self._stopping),
+        threads = [threading.Thread(target=each.run, args=(self._random.choice(ports), self._no_pause, self._stopping),
                                     daemon=True) for each in self._writers]
         for thread in threads:
             thread.start()
         for number, kind in enumerate(self._rounds, start=1):
-            self._play(number, kind, self._wait_until_healthy())
+            self._run_round(number, kind, self._wait_until_healthy())
         self._wait_for_writers()
         self._stopping.set()
         harness.wait_until(lambda: not any(each.is_alive() for each in threads), "the writers have finished")
@@ -104,8 +104,8 @@ class Healing:
         for server in self._cluster.servers:
             self._check_rows(server)
 
-    def _play(self, number: int, kind: str, primary: Server) -> None:
-        self._hurry.set()
+    def _run_round(self, number: int, kind: str, primary: Server) -> None:
+        self._no_pause.set()
         self._wait_for_writers()
         time.sleep(self._random.uniform(0, 0.3))
         self._note(f"round {number}: {kind} of node {primary.node}")
@@ -116,8 +116,8 @@ class Healing:
             assert answer[:1] == ["CommandComplete"], f"the switchover to node {node} has failed: {answer}"
             self._counts["switchovers"] += 1
         else:
-            self._stop(primary, STOPS[kind])
-        self._hurry.clear()
+            self._stop_primary(primary, STOP_SIGNALS[kind])
+        self._no_pause.clear()
         self._wait(lambda: self._proxies.primary() not in (None, primary.node), "another node is the primary")
         self._counts["changes of primary"] += 1
         if kind != "switchover":
@@ -125,8 +125,8 @@ class Healing:
             assert outcome.status == 0, f"pgtorii rejoin has exited with {outcome.status}: {outcome.text}"
             primary.launch()
 
-    def _stop(self, primary: Server, how: signal.Signals) -> None:
-        """Before a crash, WAL senders may stall, so that some commits reach only one standby, or none."""
+    def _stop_primary(self, primary: Server, how: signal.Signals) -> None:
+        """Stops the primary. Before a crash, may stall WAL senders, so that some commits reach one standby or none."""
         count = 0 if how == signal.SIGINT else self._random.choice((0, 1, 2, 2))
         senders = [int(pid) for pid, in primary.query(f"SELECT pid FROM pg_stat_replication LIMIT {count}",
                                                       timeout=harness.WAIT_LIMIT)]
@@ -141,7 +141,7 @@ class Healing:
 
     def _restart(self, server: Server) -> None:
         """Restarts the server as `systemctl restart` does with the rejoin drop-in."""
-        with contextlib.suppress(AssertionError):  # The server has then been killed.
+        with contextlib.suppress(AssertionError):  # stop() kills a server that does not exit in time.
             server.stop()
         outcome = self._rejoin(server)
         if outcome.status not in (0, 2) or set(outcome.actions) - {"nothing"}:
@@ -163,7 +163,7 @@ class Healing:
         """Returns the primary when all nodes are attached, and both standbys have replayed its WAL."""
         servers = self._cluster.servers
         self._wait(lambda: self._proxies.primary() is not None
-                   and all(is_in_use(view, each.node) for view in self._proxies.views() for each in servers),
+                   and all(is_in_use(view, each.node) for view in self._proxies.server_views() for each in servers),
                    "every pgtorii uses all three servers")
         primary = servers[self._proxies.primary()]
         (lsn,), = primary.query("SELECT pg_current_wal_flush_lsn()", timeout=harness.WAIT_LIMIT)

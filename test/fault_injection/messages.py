@@ -32,6 +32,7 @@ def parse(log: str) -> list[Message]:
 
 
 def reports_in(messages: list[Message]) -> list[Report]:
+    """Returns the logged changes of the primary."""
     reports = []
     for message in messages:
         if change := re.search(r"node (\d+) replaces node (\d+) as the primary", message.text):
@@ -43,7 +44,7 @@ def reports_in(messages: list[Message]) -> list[Report]:
 
 
 def command_in(hint: str) -> tuple[str, int | None] | None:
-    """The name and node of the first command. Earlier releases leave the choice of the node to the administrator."""
+    """Returns the name and node of the first command in a hint. Hints of earlier releases name no node."""
     if found := _COMMAND.search(hint):
         return found[1] or found[3], int(found[2] or found[4])
     return ("promote", None) if hint.startswith("pcp_promote_node promotes") else None

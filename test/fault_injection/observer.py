@@ -8,11 +8,12 @@ from .connection import Failed
 from .history import MARKER, History
 from .proxies import Proxies, agreed_primary, is_in_use
 
-SECOND_PRIMARY = ("second primary", "false primary")
+SECOND_PRIMARY_REASONS = ("second primary", "false primary")
 FOLLOWER_GRACE = 6  # seconds for pgtorii to notice that a standby streams from a second primary
 
 
 def write_marker(server: Server) -> None:
+    """Inserts a row directly. If a client later reads it, pgtorii has used a server that has diverged."""
     server.query(LOCAL_COMMIT, "SET default_transaction_read_only = off", f"INSERT INTO writes VALUES ({MARKER})")
 
 
@@ -31,22 +32,22 @@ class PrimaryWatch:
         for proxy in self._proxies:
             proxy.detect_crash()
         writable = [each for each in self._cluster.backends if each.is_running and not each.is_standby]
-        views = self._proxies.views()
+        views = self._proxies.server_views()
         now, primary = time.time(), agreed_primary(views)
         if primary not in (None, self.primary.node):
             self.primary = self._cluster.servers[primary]
             self._note(f"pgtorii shows node {primary} as the primary")
         for server in writable:
-            if not server.is_standby and any(view and view["servers"][server.node]["reason"] in SECOND_PRIMARY
+            if not server.is_standby and any(view and view["servers"][server.node]["reason"] in SECOND_PRIMARY_REASONS
                                              for view in views):
                 self._history.second_primaries.append((now, server.node))
         self._excluded_since = {each.node: self._excluded_since.get(each.node, now) for each in writable
                                 if primary is not None and not any(is_in_use(view, each.node) for view in views)}
         for node, since in self._excluded_since.items():
             if since < now:  # A read that was routed before the first poll has had time to finish.
-                self._mark(self._cluster.servers[node], views, now - since)
+                self._write_marker_once(self._cluster.servers[node], views, now - since)
 
-    def _mark(self, server: Server, views: list[dict], excluded_for: float) -> None:
+    def _write_marker_once(self, server: Server, views: list[dict], excluded_for: float) -> None:
         if server.process.pid in self._marked:
             return
         if excluded_for < FOLLOWER_GRACE or self._cluster.layout.monitor == "unprivileged":

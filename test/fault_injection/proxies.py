@@ -36,8 +36,8 @@ def has_parameter(name: str) -> bool:
     return bool(re.search(rf"\b{name} *=", sample))
 
 
-class LinkedGate(Gate):
-    """A pgtorii whose links to the servers can be cut."""
+class PartitionableProxy(Gate):
+    """A pgtorii whose network connections to the servers can be cut."""
 
     def __init__(self, cluster, links: Links | None, **settings):
         self.party = links and links.party()
@@ -47,9 +47,9 @@ class LinkedGate(Gate):
         return [*(self.party.launcher(as_owner=False) if self.party else ()), self.program]
 
 
-class _LinkedTrio(Trio):
-    def make_gate(self, number: int, cluster, **settings) -> Gate:
-        return LinkedGate(cluster, **settings)
+class _PartitionableWatchdog(Trio):
+    def make_proxy(self, number: int, cluster, **settings) -> Gate:
+        return PartitionableProxy(cluster, **settings)
 
 
 class Proxy:
@@ -74,7 +74,7 @@ class Proxy:
             try:
                 self.gate.start(waits=False)
             except AssertionError as error:
-                self._record("does not start", str(error))
+                self._record_incident("does not start", str(error))
 
     def stop(self, how: signal.Signals) -> None:
         """Signals only pgtorii itself; its scripts continue."""
@@ -87,7 +87,7 @@ class Proxy:
             try:
                 code = harness.wait_for_end(self.gate.process)
             except AssertionError as error:
-                self._record("does not stop", str(error))
+                self._record_incident("does not stop", str(error))
                 return
             if code not in (0, -signal.SIGKILL) or SANITIZER_REPORT.search(self.gate.log.since(self.log_mark)):
                 self._record_crash()
@@ -103,7 +103,8 @@ class Proxy:
         self._work_dir.mkdir()
 
     def check(self) -> str:
-        """Runs in a new session, which gives it its own share of the CPU, because connect_timeout is short."""
+        """Returns the output of `pgtorii check`. It runs in a new process session for its own share of the CPU, because
+        connect_timeout is short."""
         return subprocess.run([Gate.program, "check", "-f", self.gate.conf, *self._arguments], stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT, check=False,
                               start_new_session=True).stdout
@@ -121,9 +122,9 @@ class Proxy:
     def _record_crash(self) -> None:
         lines = self.gate.log.since(self.log_mark).splitlines()
         cause = next((line for line in lines if "assertion" in line or SANITIZER_REPORT.search(line)), "")
-        self._record("crash", f"exit status {self.gate.process.returncode} {cause}")
+        self._record_incident("crash", f"exit status {self.gate.process.returncode} {cause}")
 
-    def _record(self, kind: str, text: str) -> None:
+    def _record_incident(self, kind: str, text: str) -> None:
         self._history.incidents.append(Finding(kind, time.time(), f"pgtorii {self.number}: {text}"))
 
 
@@ -138,7 +139,7 @@ class Proxies(list[Proxy]):
             settings["failover_startup_grace"] = STARTUP_GRACE
         if has_parameter("failover_synchronous_guard"):
             settings["failover_synchronous_guard"] = layout.guard
-        if cluster.is_setting_owned:
+        if cluster.proxy_manages_sync:
             settings |= {"synchronous_mode": layout.synchronous_mode, "synchronous_node_count": layout.confirmations}
         if not layout.names_primary:
             settings["backend_application_name0"] = None
@@ -150,27 +151,28 @@ class Proxies(list[Proxy]):
             if layout.promotion == "failover script":
                 del each["follow_primary_command"]
         if layout.proxies == 1:
-            gates = [LinkedGate(backends, waits=False, files={"pcp.conf": pcp.CONF}, **settings, **own[0])]
+            gates = [PartitionableProxy(backends, waits=False, files={"pcp.conf": pcp.CONF}, **settings, **own[0])]
         else:
-            gates = _LinkedTrio(backends, own=own, **settings).gates
+            gates = _PartitionableWatchdog(backends, own=own, **settings).gates
         self.extend(Proxy(number, gate, own[number]["work_dir"], history) for number, gate in enumerate(gates))
 
     def running(self) -> list[Proxy]:
         return [each for each in self if each.is_running]
 
     def select(self, target: str) -> list[Proxy]:
-        """`target` is "all", "leader" or "follower"."""
+        """Returns the watchdog nodes that `target` names: "all", "leader" or "follower"."""
         if target == "all" or len(self) == 1:
             return list(self)
         leaders = (each.get("/api/watchdog").get("leader") for each in self.running())
         leader = next((each for each in leaders if each is not None), 0)
         return [self[(leader + (target == "follower")) % len(self)]]
 
-    def views(self) -> list[dict]:
+    def server_views(self) -> list[dict]:
+        """Returns the server list that each running pgtorii shows."""
         return [each.get("/api/servers") for each in self.running()]
 
     def primary(self) -> int | None:
-        return agreed_primary(self.views())
+        return agreed_primary(self.server_views())
 
     def open_events(self) -> list[dict]:
         return [event for proxy in self.running() for event in proxy.get("/api/events").get("events", ())

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import harness
 from gate import Gate
 
-from .healing import Healing
+from .healing import HealingTrial
 from .trial import TEST_ERROR, Trial
 
 TIME_LIMIT = 600  # seconds for one seed
@@ -31,7 +31,7 @@ class Result(NamedTuple):
     kinds: list[str]
     counts: Counter
     description: str
-    explanation: str = ""  # replaces the description if that is in a file
+    explanation: str = ""  # a summary to print instead of the description, if that was saved to a file
 
 
 def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, rounds: int, settings: dict, pipe) -> None:
@@ -40,7 +40,7 @@ def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, roun
     signal.alarm(TIME_LIMIT + rounds * ROUND_LIMIT)
     harness.template_home, Gate.program = templates, program
     try:
-        trial = Healing(seed, rounds, settings) if rounds else Trial(seed)
+        trial = HealingTrial(seed, rounds, settings) if rounds else Trial(seed)
         trial.run()
         explanation = ""
         if keep and trial.findings:
@@ -60,9 +60,10 @@ def _time_out(*_) -> None:
 
 def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: bool, rounds: int,
         settings: dict) -> bool:
-    """`rounds` and `settings` are those of healing.Healing. Without rounds, each seed is a random schedule."""
+    """Returns whether all seeds pass. Each runs a random fault schedule or, with `rounds`, that many changes of the
+    primary with these pgtorii `settings`."""
     harness.install_clean_up()
-    templates = tempfile.TemporaryDirectory(prefix="pgtorii-")  # A child would remove a directory of the harness.
+    templates = tempfile.TemporaryDirectory(prefix="pgtorii-")  # Not from the harness: a child would remove it.
     context = multiprocessing.get_context("fork")
     waiting, running, results = seeds[::-1], {}, []
     while waiting or running:

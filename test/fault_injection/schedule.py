@@ -3,12 +3,12 @@
 import random
 from dataclasses import dataclass
 
-DURATION = 13  # seconds; rounds are added until their planned length reaches it
+SCHEDULE_SECONDS = 13  # seconds; rounds are added until their planned length reaches it
 
 
 @dataclass(frozen=True)
 class Layout:
-    """The cluster. Node 0 is the first primary."""
+    """The topology and configuration of the cluster under test. Node 0 is the first primary."""
     servers: int
     backends: int  # if less than `servers`, pgtorii does not know the last standby
     replication: str  # "asynchronous", "named", "*", "FIRST k" or "ANY k"
@@ -18,8 +18,8 @@ class Layout:
     monitor: str  # the user for checks: "postgres", "monitor" (has pg_monitor) or "unprivileged"
     proxies: int
     settings: dict
-    heals: bool = False  # with restart_command and pgtorii rejoin
-    synchronous_mode: str = "off"  # A program without this parameter gets `replication` as a static setting.
+    heals: bool = False  # Servers are repaired by restart_command and pgtorii rejoin.
+    synchronous_mode: str = "off"  # For a pgtorii release without it, the servers are set up as in `replication`.
     guard: str = "auto"  # failover_synchronous_guard
     names_primary: bool = True  # Otherwise backend_application_name0 is not set, and no server lists itself.
     archive: str = ""  # "archive", or "restore" if the standbys also have a restore_command
@@ -29,10 +29,12 @@ class Layout:
 
     @property
     def confirmations(self) -> int:
+        """How many standbys must confirm a commit."""
         return int(self.replication[-1]) if self.replication[-1].isdigit() else int(self.replication != "asynchronous")
 
     @property
     def is_guarded(self) -> bool:
+        """Whether pgtorii refuses a failover that could lose synchronous commits."""
         return self.guard == "on" or self.guard == "auto" and "script" not in self.promotion
 
     def synchronous_standby_names(self, node: int) -> str:
@@ -48,7 +50,7 @@ class Layout:
 
 @dataclass(frozen=True)
 class Event:
-    """`kind` is a method of events.Events.
+    """One scheduled fault or command. `kind` names the method of events.Events that causes it.
 
     The targets "primary" and "standby N" are resolved when the round begins, "current primary" when the event does.
     """
@@ -58,7 +60,7 @@ class Event:
     seconds: float = 0
     option: str = ""
     is_single: bool = False  # The event is the only failure of its round, and lasts until writes resume.
-    handicap: str = ""  # During a single failure, a "report" or a "delay" holds up replay on the last standby.
+    handicap: str = ""  # With is_single, what holds up the last standby's replay: a "report" query or apply "delay".
 
     def __str__(self):
         parts = (self.kind, self.target, self.option and f"({self.option})",
@@ -68,27 +70,27 @@ class Event:
 
 
 def draw(seed: int) -> tuple[Layout, list[list[Event]]]:
-    """The events of a round overlap. A round begins when those of the previous one have finished."""
-    source = random.Random(seed)
-    layout = _draw_layout(source)
-    rounds = _Rounds(source, layout).draw()
+    """Returns a cluster layout and rounds of faults. The faults of a round overlap; the rounds do not."""
+    rng = random.Random(seed)
+    layout = _draw_layout(rng)
+    rounds = _RoundGenerator(rng, layout).draw()
     for events in rounds:
-        if len(events) > 1 and not any(each.is_single for each in events) and source.random() < 0.1:
-            events.append(Event(source.uniform(0, 2), "pause_failover", "", source.uniform(1, 3)))
+        if len(events) > 1 and not any(each.is_single for each in events) and rng.random() < 0.1:
+            events.append(Event(rng.uniform(0, 2), "pause_failover", "", rng.uniform(1, 3)))
     return layout, rounds
 
 
-def _draw_layout(source: random.Random) -> Layout:
-    pick = source.choice
+def _draw_layout(rng: random.Random) -> Layout:
+    pick = rng.choice
     servers = pick((2, 2, 3, 3, 3, 3, 3, 3, 4))
-    cascade = servers > 2 and source.random() < 0.2
-    backends = servers - (servers > 2 and source.random() < 0.15)
+    cascade = servers > 2 and rng.random() < 0.2
+    backends = servers - (servers > 2 and rng.random() < 0.15)
     count = pick((1, 2)) if backends == 4 else 1
     promotion = pick(("auto_promote",) * 10 + ("both scripts",) * 3 + ("failover script", "by hand", "by hand"))
     mode = "off" if promotion == "by hand" else pick(("off", "off", "off", "off", "on", "on", "strict"))
     static = pick(("asynchronous", "asynchronous", "named", "*", f"FIRST {count}", f"ANY {count}", f"ANY {count}"))
     needs_superuser = promotion in ("auto_promote", "failover script") or mode != "off"
-    slots = promotion == "both scripts" or source.random() < 0.5
+    slots = promotion == "both scripts" or rng.random() < 0.5
     return Layout(
         servers=servers, backends=backends, replication=static if mode == "off" else f"ANY {count}",
         cascade=cascade, slots=slots, promotion=promotion,
@@ -98,24 +100,24 @@ def _draw_layout(source: random.Random) -> Layout:
                   "health_check_max_retries": pick((0, 0, 1)),
                   **{name: pick(("on", "off")) for name in ("failover_on_backend_error", "auto_failback",
                                                             "failover_on_backend_shutdown", "detach_false_primary")}},
-        heals=promotion == "auto_promote" and source.random() < 0.6, synchronous_mode=mode,
+        heals=promotion == "auto_promote" and rng.random() < 0.6, synchronous_mode=mode,
         guard=pick(("auto", "on") if "script" in promotion else ("auto",) * 9 + ("off",)),
-        names_primary=mode != "off" or source.random() < (0.9 if backends == servers else 0.4),
+        names_primary=mode != "off" or rng.random() < (0.9 if backends == servers else 0.4),
         archive=pick(("", "", "", "archive", "restore" if promotion == "auto_promote" else "")),
-        limits_wal=slots and source.random() < 0.4, direct_client=source.random() < 0.5, cancels=source.random() < 0.3)
+        limits_wal=slots and rng.random() < 0.4, direct_client=rng.random() < 0.5, cancels=rng.random() < 0.3)
 
 
-class _Rounds:
+class _RoundGenerator:
     """Independent faults seldom put data at risk, so most rounds first weaken standbys and then fail the primary."""
 
-    def __init__(self, source: random.Random, layout: Layout):
-        self._pick, self._between, self._random = source.choice, source.uniform, source.random
+    def __init__(self, rng: random.Random, layout: Layout):
+        self._pick, self._between, self._random = rng.choice, rng.uniform, rng.random
         self._layout = layout
 
     def draw(self) -> list[list[Event]]:
-        patterns = (self._failover, self._failover, self._best_standby_away, self._best_standby_away, self._stray,
-                    self._stray, self._power_cut, self._power_cut, self._switchover, self._switchover,
-                    self._switchover, self._two_failovers, self._power_cut_after_failover, self._unrelated,
+        patterns = (self._failover, self._failover, self._best_standby_down, self._best_standby_down, self._split_brain,
+                    self._split_brain, self._power_cut, self._power_cut, self._switchover, self._switchover,
+                    self._switchover, self._two_failovers, self._power_cut_after_failover, self._unrelated_faults,
                     self._partition, self._partition, self._partition, self._unconfirmed_commits)
         layout = self._layout
         if layout.confirmations and layout.servers > 2:
@@ -125,14 +127,14 @@ class _Rounds:
         rounds, length = [], 0.0
         ends_with_loss = self._random() < (0.3 if self._layout.replication == "asynchronous" else 0.5)
         if self._random() < (0.5 if self._layout.replication == "named" else 0.15):
-            # Planned maintenance. Later rounds seldom find the cluster as its layout describes it.
+            # A planned switchover comes first, because later rounds seldom find the cluster intact.
             rounds.append([Event(0, "idle", "", 2), Event(0.7, "switchover", self._standbys()[-1])])
             length += 2
         single = self._pick(("first", "first", "last", ""))
         if single == "first":
             rounds += self._single_failure(needs_repair=bool(rounds))
         length += 3 * bool(single)
-        while length < DURATION - (7 if ends_with_loss else 0):
+        while length < SCHEDULE_SECONDS - (7 if ends_with_loss else 0):
             if rounds and self._random() < 0.8:
                 rounds.append([Event(0, "repair")])
                 length += 1
@@ -168,7 +170,7 @@ class _Rounds:
         return Event(at, self._pick(("stall_sender", "disconnect", "cut_from_upstream")), target, seconds,
                      self._pick(("", "", "2 MB")))
 
-    def _weakness(self, at: float, target: str) -> Event:
+    def _standby_fault(self, at: float, target: str) -> Event:
         seconds = self._between(3, 6)
         blocked = Event(at, "block_replay", target, seconds, self._pick(("pause", "conflict")))
         return self._pick((self._lag(at, target, seconds), self._lag(at, target, seconds), blocked,
@@ -180,18 +182,19 @@ class _Rounds:
 
     def _any_event(self) -> Event:
         at, target = self._between(0, 3), self._pick(("current primary", self._standby()))
-        return self._pick((self._outage(at, target), self._weakness(at, self._standby()), self._proxy_restart(at),
+        return self._pick((self._outage(at, target), self._standby_fault(at, self._standby()), self._proxy_restart(at),
                            self._proxy_restart(at), Event(at, "attach", target), Event(at, "idle", "", 2),
                            Event(at, "switchover", self._standby()), self._stray_promotion(at, self._standby()),
                            Event(at, "cut_from_standby", self._standby(), 5, self._pick(("first", "last"))),
                            Event(at, "batch", "", 4)))
 
     def _stray_promotion(self, at: float, target: str) -> Event:
-        """With restore_command, returns an outage: standbys would follow the stray timeline even after a rebuild."""
+        """Promotes a standby behind pgtorii's back. With restore_command, returns an outage instead: standbys would
+        follow the stray timeline even after a rebuild."""
         return self._outage(at, target) if self._layout.archive == "restore" else Event(at, "promote", target)
 
     def _everything_off(self, at: float, first: str = "") -> list[Event]:
-        """Each machine returns at its own time, the primary sometimes after failover_startup_grace."""
+        """A power cut. Each machine returns at its own time, the primary sometimes after failover_startup_grace."""
         kind = self._pick(("kill", "kill", "restart"))
         return [Event(at, "kill_proxy", "all", self._between(0.5, 2), self._pick(("", "-D"))),
                 *(Event(at + 0.1, kind, target, 0.3 if target == first else self._pick((0.3, 2, 4, longest)))
@@ -221,7 +224,7 @@ class _Rounds:
         return [*([each] for each in before), events]
 
     def _partition(self) -> list[Event]:
-        """The primary goes on writing, and some standbys go on receiving."""
+        """pgtorii loses contact with the primary, which goes on writing, and some standbys go on receiving."""
         events = [Event(0.5, self._pick(("cut_from_proxy", "cut_from_proxy", "freeze_postmaster")), "primary",
                         self._between(4, 8))]
         events += [Event(self._between(0, 4), self._pick(("cut_from_proxy", "cut_from_upstream", "cut_from_standby")),
@@ -249,17 +252,17 @@ class _Rounds:
                 *(self._lag(at - 0.5, each, 1) for each in self._standbys() if self._random() < 0.8)]
 
     def _invalid_slot(self) -> list[Event]:
-        return [self._weakness(0, self._standby()), Event(0.3, "recycle_wal", "primary"),
+        return [self._standby_fault(0, self._standby()), Event(0.3, "recycle_wal", "primary"),
                 self._pick((self._outage(3, "primary"), Event(3, "switchover", self._standby())))]
 
     def _failover(self) -> list[Event]:
         at = self._between(0.5, 2.5)
-        events = [self._weakness(self._between(0, 0.5), each) for each in self._standbys() if self._random() < 0.6]
+        events = [self._standby_fault(self._between(0, 0.5), each) for each in self._standbys() if self._random() < 0.6]
         if self._random() < 0.3:
             events.append(self._proxy_restart(at + self._between(0, 0.3)))
         return [*events, self._outage(at, "primary")]
 
-    def _best_standby_away(self) -> list[Event]:
+    def _best_standby_down(self) -> list[Event]:
         best, at = self._pick(("standby 1", self._standby())), self._between(1, 2.5)
         events = [self._lag(0, each, at + 2) for each in self._standbys() if each != best]
         if self._random() < 0.4:
@@ -269,7 +272,7 @@ class _Rounds:
         return [*events, self._outage(at - self._between(0, 0.5), best),
                 Event(at, "kill", "primary", self._between(3, 5), self._pick(("", "stays down")))]
 
-    def _stray(self) -> list[Event]:
+    def _split_brain(self) -> list[Event]:
         at = self._between(1, 4)
         later = self._pick(([self._outage(at, "primary")], [self._outage(at, "primary")], [self._proxy_restart(at)],
                             [Event(0, "kill_proxy", "all", 2, self._pick(("", "-D")))], self._everything_off(at)))
@@ -289,7 +292,7 @@ class _Rounds:
         if self._random() < 0.5:
             events.append(Event(0.2, "idle", "", 3))
         at = self._between(0.8, 1.3)
-        return events + self._pick(([], [], [self._weakness(0, self._standby())], [self._outage(at, "primary")],
+        return events + self._pick(([], [], [self._standby_fault(0, self._standby())], [self._outage(at, "primary")],
                                     [self._outage(at, self._standby())], [self._proxy_restart(at)],
                                     [Event(at - 0.3, "freeze", "primary", self._pick((3, 12)))]))
 
@@ -298,7 +301,8 @@ class _Rounds:
                 self._outage(self._between(0.3, 3), "current primary")]
 
     def _permanent_loss(self) -> list[Event]:
-        """Restarting all servers does not end this outage, so the administrator often has to follow a hint."""
+        """Destroys the primary. No restart ends this outage, so the administrator often has to follow pgtorii's
+        hint."""
         at, best = self._between(1.5, 2.5), self._pick(("standby 1", self._standby()))
         events = [self._lag(0, each, at + 0.5) for each in self._standbys() if each != best]
         choices = [self._stray_promotion(0, best), Event(0, "disconnect", best, at + 0.5, "2 MB")]
@@ -306,5 +310,5 @@ class _Rounds:
             choices += [Event(at, "destroy", best)] * 4
         return [*events, self._pick(choices), Event(at, "destroy", "primary")]
 
-    def _unrelated(self) -> list[Event]:
+    def _unrelated_faults(self) -> list[Event]:
         return [self._any_event() for _ in range(3)]

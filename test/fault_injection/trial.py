@@ -17,7 +17,7 @@ from links import Links
 
 from . import checker, messages, schedule
 from .administrator import Administrator
-from .availability import Availability
+from .availability import AvailabilityCheck
 from .clients import Clients
 from .cluster import Cluster, Server, wait_for
 from .connection import ALL_ROWS, Failed, parse_rows
@@ -29,7 +29,7 @@ from .proxies import Proxies, has_parameter
 POLL_INTERVAL = 0.3
 DEFAULT_MAX_LAG = 1 << 20
 SERVER_SETTINGS = {"wal_sender_timeout": "10s", "wal_receiver_timeout": "10s"}
-LOG_MESSAGES = 25  # shown for a failure
+LOG_MESSAGES = 25  # how many of pgtorii's log messages are printed for a failure
 TEST_ERROR = "error in the test"
 
 
@@ -52,6 +52,8 @@ def _make_links() -> Links | None:
 
 
 class Trial:
+    """One run: a cluster, pgtorii and clients under the random faults of a seed."""
+
     def __init__(self, seed: int):
         self.seed = seed
         self.findings: list[Finding] = []
@@ -60,20 +62,20 @@ class Trial:
         self._notes: list[tuple[float, str]] = []
         self._skipped: list[schedule.Event] = []
         layout = self._layout
-        is_owned = layout.synchronous_mode != "off" and has_parameter("synchronous_mode")
+        manages_sync = layout.synchronous_mode != "off" and has_parameter("synchronous_mode")
         self._history = History(layout.confirmations > 0, has_parameter("failover_max_lag"),
                                 DEFAULT_MAX_LAG if layout.promotion == "auto_promote" else math.inf,
                                 is_guarded=layout.is_guarded or not has_parameter("failover_synchronous_guard"),
                                 is_provable=layout.replication != "*",
-                                may_turn_asynchronous=is_owned and layout.synchronous_mode == "on",
+                                may_turn_asynchronous=manages_sync and layout.synchronous_mode == "on",
                                 covers_direct_writes=layout.monitor == "postgres")
-        self._cluster = Cluster(layout, self._history, SERVER_SETTINGS, _make_links(), is_owned)
+        self._cluster = Cluster(layout, self._history, SERVER_SETTINGS, _make_links(), manages_sync)
         self._proxies = Proxies()
         self._observer = PrimaryWatch(self._cluster, self._proxies, self._history, self._note)
         self._administrator = Administrator(self._cluster, self._proxies, self._observer, self._history, self._note)
         self._faults_over, self._stopping = threading.Event(), threading.Event()
         self._clients = Clients(self._history, self._stopping, layout.cancels)
-        self._availability = Availability(self._cluster, self._proxies, self._administrator, self._note)
+        self._availability = AvailabilityCheck(self._cluster, self._proxies, self._administrator, self._note)
         self._events = Events(self._cluster, self._proxies, self._observer, self._administrator, self._clients,
                               self._availability)
         # A process is killed when the thread that started it exits. The threads of a pool last until its shutdown.
@@ -82,7 +84,7 @@ class Trial:
     def run(self) -> None:
         try:
             with self._cluster.restarting(lambda server: self._events.restart(schedule.Event(0, "restart"), server)):
-                self._guarded(self._run)
+                self._run_catching(self._run)
         finally:
             self._faults_over.set()
             self._stopping.set()
@@ -112,7 +114,7 @@ class Trial:
             "script calls": len(self._cluster.scripts.calls()) if self._cluster.scripts else 0})
 
     def describe(self) -> str:
-        def timed(at: float, text: str) -> str:
+        def with_timestamp(at: float, text: str) -> str:
             return f"  {at - self._started:6.2f}  {text}"
         notes = self._notes + [(each.time, f"FAILURE, {each.kind}: {each.text}") for each in self.findings]
         for node, writes in itertools.groupby(self._history.acknowledged(), lambda each: each.row.node):
@@ -121,12 +123,13 @@ class Trial:
                                         f" until {rows[-1].time - self._started:.2f}"))
         start = time.strftime("%H:%M:%S", time.gmtime(self._started)) + f"{self._started % 1:.3f}"[1:]
         lines = [f"seed {self.seed}: {self._layout}", f"schedule, in seconds after {start} UTC:",
-                 *(timed(*each) for each in sorted(notes)), "log before the first failure, without repetitions:"]
+                 *(with_timestamp(*each) for each in sorted(notes)),
+                 "log before the first failure, without repetitions:"]
         until = self.findings[0].time + 0.1 if self.findings else math.inf
         log = {f"pgtorii {proxy.number}: {each.level}: {' | '.join(filter(None, (each.text, each.detail, each.hint)))}":
                each.time for proxy in self._proxies for each in messages.parse(proxy.gate.log.since())
                if each.time <= until}
-        lines += [timed(log[text], text) for text in sorted(log, key=log.get)[-LOG_MESSAGES:]]
+        lines += [with_timestamp(log[text], text) for text in sorted(log, key=log.get)[-LOG_MESSAGES:]]
         return "\n".join(lines)
 
     def keep_logs(self, directory: Path) -> None:
@@ -135,7 +138,7 @@ class Trial:
     def _run(self) -> None:
         self._cluster.start()
         self._proxies.start(self._cluster, self._history)
-        if self._cluster.is_setting_owned and not wait_for(self._has_turned_synchronous, harness.WAIT_LIMIT):
+        if self._cluster.proxy_manages_sync and not wait_for(self._has_turned_synchronous, harness.WAIT_LIMIT):
             self._history.incidents.append(Finding("does not start", time.time(), "no standby becomes synchronous"))
             return
         tasks = self._clients.tasks([each.gate.port for each in self._proxies])
@@ -145,18 +148,18 @@ class Trial:
         if self._layout.promotion == "by hand":
             tasks.append((self._repeat, self._administrator.fail_over_by_hand, self._faults_over))
         for task in tasks:
-            self._threads.submit(self._guarded, *task)
+            self._threads.submit(self._run_catching, *task)
         if not self._administrator.wait_for_writes(harness.WAIT_LIMIT):
             self._history.incidents.append(Finding("does not start", time.time(), "no write succeeds before any fault"))
             return
         for events in self._rounds:
-            self._play_round(events)
+            self._run_round(events)
         self._faults_over.set()
         self._note("the faults are over")
         has_resumed = self._administrator.restore_service()
         time.sleep(1.5)  # Clients read from the servers that have just returned.
         self._stopping.set()
-        self._read_servers(has_resumed)
+        self._read_final_rows(has_resumed)
         if self._cluster.scripts:
             self._cluster.scripts.close()
         for proxy in self._proxies:
@@ -166,7 +169,7 @@ class Trial:
         return (self._proxies.primary() is not None and "server" in self._cluster.primary.synchronous_standby_names()
                 and not self._proxies.open_events())
 
-    def _play_round(self, events: list[schedule.Event]) -> None:
+    def _run_round(self, events: list[schedule.Event]) -> None:
         for proxy in self._proxies:
             proxy.start()
         if events[0].kind != "repair":  # Faults prove more when there are writes to lose.
@@ -175,12 +178,12 @@ class Trial:
         others = [each for each in self._cluster.servers if each is not primary]
         roles = {"primary": primary, **{f"standby {number}": each for number, each in enumerate(others, start=1)}}
         single = next((each for each in events if each.is_single), None)
-        with (self._availability.judging(single, roles.get(single.target), primary) if single
+        with (self._availability.checking_round(single, roles.get(single.target), primary) if single
               else contextlib.nullcontext()):
-            for future in [self._threads.submit(self._guarded, self._play, each, roles) for each in events]:
+            for future in [self._threads.submit(self._run_catching, self._run_event, each, roles) for each in events]:
                 future.result()
 
-    def _play(self, event: schedule.Event, roles: dict[str, Server]) -> None:
+    def _run_event(self, event: schedule.Event, roles: dict[str, Server]) -> None:
         time.sleep(event.at)
         server = self._observer.primary if event.target == "current primary" else roles.get(event.target)
         where = f"node {server.node}: " if server else ""
@@ -194,7 +197,7 @@ class Trial:
             if event.seconds and event.option != "stays down":
                 self._note(f"{where}end of {event.kind}")
 
-    def _read_servers(self, has_resumed: bool) -> None:
+    def _read_final_rows(self, has_resumed: bool) -> None:
         primary, sent = self._history.acknowledged()[-1].row.node, time.time()
         for server in self._cluster.servers:
             with contextlib.suppress(Failed):
@@ -208,7 +211,7 @@ class Trial:
         while not until.wait(POLL_INTERVAL):
             function()
 
-    def _guarded(self, function, *arguments) -> None:
+    def _run_catching(self, function, *arguments) -> None:
         try:
             function(*arguments)
         except Exception:

@@ -16,7 +16,7 @@ SCHEMA = f"""
     CREATE TABLE entries (writer int, number int);
     CREATE TABLE counters AS SELECT generate_series(0, {COUNT - 1}) AS writer, 0 AS n;
     GRANT ALL ON entries, counters TO application"""
-KINDS = ("INSERT", "UPDATE", "transaction")  # The transaction does both.
+WRITE_KINDS = ("INSERT", "UPDATE", "transaction")  # A transaction has an INSERT and an UPDATE.
 PAUSE = 0.3  # seconds between two writes, except around a fault
 
 
@@ -30,7 +30,7 @@ class Writer:
 
     @property
     def kind(self) -> str:
-        return KINDS[self.id % len(KINDS)]
+        return WRITE_KINDS[self.id % len(WRITE_KINDS)]
 
     @property
     def is_extended(self) -> bool:
@@ -39,15 +39,15 @@ class Writer:
     def __str__(self):
         return f"writer {self.id} ({self.kind}, {'extended' if self.is_extended else 'simple'} protocol)"
 
-    def run(self, port: int, hurry: threading.Event, stopping: threading.Event) -> None:
+    def run(self, port: int, no_pause: threading.Event, stopping: threading.Event) -> None:
         connection = None
         for number in itertools.count():
-            hurry.wait(PAUSE)
+            no_pause.wait(PAUSE)
             if stopping.is_set():
                 break
             try:
                 connection = connection or Connection(port, "application", 2 * harness.WAIT_LIMIT)
-                while not self._commits(connection, number):
+                while not self._try_commit(connection, number):
                     self.retries += 1
                 self.acknowledged.append(number)
             except Failed as error:
@@ -59,7 +59,7 @@ class Writer:
         if connection:
             connection.close()
 
-    def _commits(self, connection: Connection, number: int) -> bool:
+    def _try_commit(self, connection: Connection, number: int) -> bool:
         insert = f"INSERT INTO entries VALUES ({self.id}, {number})", "INSERT 0 1"
         update = f"UPDATE counters SET n = n + 1 WHERE writer = {self.id}", "UPDATE 1"
         statements = {"INSERT": [insert], "UPDATE": [update],

@@ -19,11 +19,11 @@ def test_the_packaged_program_serves_pgbench(cluster):
     packaged = unpack(next(BUILD.glob("pgtorii_*_arm64.deb"))) / "usr/bin/pgtorii"
     assert portability.violations(packaged) == []
 
-    class Emulated(Gate):
+    class EmulatedProxy(Gate):
         def launcher(self) -> list:
             return ["qemu-aarch64", "-cpu", "neoverse-n1", "-L", ROOT / "build/arm64-root", packaged]
 
-    with Emulated(cluster) as gate:
+    with EmulatedProxy(cluster) as gate:
         pgbench = [cluster.programs / "pgbench", "-h", "127.0.0.1", "-p", gate.port, "-U", "postgres"]
         call(*pgbench, "-i", "postgres")
         cluster.wait_for_replay()

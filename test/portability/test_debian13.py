@@ -8,7 +8,7 @@ import harness
 from installation import CleanRoot, call, clone
 
 TEST_LIMIT = 5400
-# release.py recognizes the modules that a test uses by their full names.
+# Written with the prefix, because release.py finds the modules that a test uses by their full names.
 MAIN_MODULES = [each.removeprefix("test_") for each in (
     "test_routing", "test_protocol", "test_settings", "test_cancel", "test_failover", "test_promotion", "test_causal",
     "test_foreign_rows", "test_auth_matrix", "test_watchdog_members")]

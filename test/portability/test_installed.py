@@ -34,7 +34,7 @@ def package(generator: str) -> Path:
 
 
 def build_release(release: str) -> Path:
-    """Returns its build directory, which is kept for later runs."""
+    """Builds an earlier release. Returns the build directory, which is kept for later runs."""
     portability.require_debian_12()
     commit = RELEASE_COMMITS[release]
     source = ROOT / "build" / commit
@@ -51,7 +51,7 @@ def build_release(release: str) -> Path:
 
 
 @contextlib.contextmanager
-def running(root):
+def running_proxy(root):
     process, log = root.start()
     harness.LogFile(log).wait_for("successfully started", alive=process)
     yield
@@ -64,7 +64,7 @@ def connect(port: int, user: str = "postgres", **more) -> harness.Session:
 
 
 def check_the_deb(cluster, suite: str) -> None:
-    """Routing, and the three libraries of the system: OpenSSL, OpenLDAP and PAM."""
+    """Installs the package in a clean Debian release, and checks routing and logins by TLS, LDAP and PAM."""
     deb, root, port = package("DEB"), CleanRoot(suite), harness.hold_port()
     root.install(deb)
     conf = settings(cluster, port, "/tmp", "/var/lib/pgtorii")
@@ -78,7 +78,7 @@ def check_the_deb(cluster, suite: str) -> None:
                f"hostssl all alice all ldap {cluster.ldap.options}\nhostssl all bob all pam pamservice=test\n")
     root.write("/etc/pam.d/test",
                "auth required pam_exec.so expose_authtok /bin/grep -qzx right\naccount required pam_permit.so\n")
-    with running(root):
+    with running_proxy(root):
         for user in ("alice", "bob"):
             with connect(port, user, password="right", sslmode="require") as session:
                 assert session.one("SELECT current_user") == user
@@ -98,7 +98,8 @@ def test_the_deb_on_debian_13(cluster):
 
 
 def check_the_upgrade_from(release: str) -> None:
-    """The state says that node 1 has replaced node 0, which is running again, and that node 2 was detached."""
+    """The saved state must survive the upgrade: node 1 has replaced node 0, which runs again, and node 2 is
+    detached."""
     previous, root, port = make_package(build=build_release(release)), CleanRoot("bookworm"), harness.hold_port()
     root.install(previous)
 
@@ -106,7 +107,7 @@ def check_the_upgrade_from(release: str) -> None:
         with contextlib.suppress(psycopg2.Error), connect(port) as session:
             return session.one("INSERT INTO t DEFAULT VALUES RETURNING inet_server_port()")
 
-    def files() -> dict:
+    def config_and_state_files() -> dict:
         return {path: (path.read_bytes(), path.stat().st_mode, path.stat().st_uid)
                 for directory in ("etc/pgtorii", "var/lib/pgtorii") for path in (root.path / directory).iterdir()}
 
@@ -119,20 +120,20 @@ def check_the_upgrade_from(release: str) -> None:
         root.write("/.pcppass", "*:*:admin:secret\n")
         (root.path / ".pcppass").chmod(0o600)
         pcp = ["-h", "127.0.0.1", "-p", conf.partition("pcp_port = ")[2].split()[0], "-U", "admin", "-w"]
-        with running(root):
+        with running_proxy(root):
             harness.wait_until(lambda: write() == old.port, "node 0 is the primary")
             root.run("env", "PCPPASSFILE=/.pcppass", "pcp_detach_node", *pcp, 2)
             old.stop()
             harness.wait_until(lambda: write() == new.port, "node 1 is the primary")
         old.start()
 
-        before = files()
+        before = config_and_state_files()
         assert root.path / "var/lib/pgtorii/pgtorii_ha" in before
         root.install(package("DEB"))  # apt would refuse a downgrade
         root.run("apt-get", "autoremove", "-qy")
-        assert files() == before
+        assert config_and_state_files() == before
         version = call("dpkg-deb", "--field", package("DEB"), "Version").strip()
-        with running(root), connect(port) as session:
+        with running_proxy(root), connect(port) as session:
             assert version in session.one("SHOW POOL_VERSION")
             assert write() == new.port
             assert [row[3] for row in session.rows("SHOW POOL_NODES")] == ["down", "up", "down"]
@@ -156,7 +157,7 @@ def test_watchdogs_of_earlier_releases_are_upgraded():
 
 
 def test_the_rpm_and_the_tarball_prepare_a_host_without_postgresql(cluster):
-    """In Debian, where rpm runs the package's scripts, but cannot check its dependencies."""
+    """The test runs in Debian, where rpm runs the package's scripts, but cannot check its dependencies."""
     rpm, root, port = package("RPM"), CleanRoot("trixie"), harness.hold_port()
     root.run("apt-get", "install", "-qy", "--no-install-recommends", "rpm", "passwd")
     conf = "".join(f"{line}\n" for line in settings(cluster, port, "DEFAULT", "DEFAULT").splitlines()

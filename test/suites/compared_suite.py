@@ -20,12 +20,12 @@ import sources
 from gate import Gate
 
 RUNNERS = Path(__file__).parent / "runners"
-SELECTED = os.environ.get("PGTORII_SUITE_TESTS", "").split()
-LOGS = os.environ.get("PGTORII_SUITE_LOGS")
-DIRECT_FAILURES_MAX = 0.02  # of all tests; with more, the suite is not set up correctly
+SELECTED_TESTS = os.environ.get("PGTORII_SUITE_TESTS", "").split()
+LOG_DIRECTORY = os.environ.get("PGTORII_SUITE_LOGS")
+DIRECT_FAILURES_MAX = 0.02  # the share that may fail without pgtorii; with more, the suite is not set up correctly
 # A test may write until it gets the error that it expects, and the servers' files are in memory.
 DATA_MEGABYTES_MAX = 1000
-SECONDS_MAX = 300  # between two results
+SECONDS_MAX = 300  # without a new test result, after which the suite counts as hanging
 
 
 class Results:
@@ -57,7 +57,7 @@ def supervise(process: subprocess.Popen, primary: harness.Server, results: harne
 class Suite:
     source: str
     tests: list[str]
-    command: Callable[[Path, int], list]  # for a copy of RUNNERS and a port; the tests are appended
+    command: Callable[[Path, int], list]  # builds the command from a work directory and a port; tests are appended
     prepare: Callable[[harness.Cluster], None] = lambda cluster: None
 
     def check(self, pool_mode: str) -> None:
@@ -66,23 +66,23 @@ class Suite:
                 cluster, num_init_children=40, max_pool=2, pool_mode=pool_mode, causal_reads="global",
                 causal_reads_by_table="on",
                 auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1") as gate:
-            through = Results(self._run(pool_mode, cluster, gate))
+            proxied = Results(self._run(pool_mode, cluster, gate))
             reads = int(gate.nodes()[1]["select_cnt"])
         print(f"directly, {len(direct.passed)} tests passed and {len(direct.failed)} failed; through pgtorii, "
-              f"{len(through.passed)} and {len(through.failed)}, with {reads} reads on the standby")
-        different = (direct.passed - through.passed) | (through.failed.keys() - direct.failed.keys())
+              f"{len(proxied.passed)} and {len(proxied.failed)}, with {reads} reads on the standby")
+        different = (direct.passed - proxied.passed) | (proxied.failed.keys() - direct.failed.keys())
         unknown = [name for name in sorted(different)
                    if re.split(r"[.#]", name.partition("[")[0])[-1] not in known.DRIVERS[self.source]]
         for name in unknown:
-            print(f"{name}: {through.failed.get(name, 'it did not run')[:500]}")
+            print(f"{name}: {proxied.failed.get(name, 'it did not run')[:500]}")
         assert not unknown, f"{len(unknown)} tests fail only through pgtorii"
-        assert reads or SELECTED, "the standby was not used"
+        assert reads or SELECTED_TESTS, "the standby was not used"
 
     def _direct_results(self) -> Results:
         """Returns the results without pgtorii. They are cached until the tests, runners or server change."""
         files = [*sorted(RUNNERS.glob("*.*")), Path(self.command.__code__.co_filename),
                  harness.find_server_programs() / "postgres"]
-        key = hashlib.sha256(b"".join(map(Path.read_bytes, files)) + repr(SELECTED).encode()).hexdigest()[:16]
+        key = hashlib.sha256(b"".join(map(Path.read_bytes, files)) + repr(SELECTED_TESTS).encode()).hexdigest()[:16]
         saved = sources.tree_of(self.source).with_name(f"direct-{key}")
         if saved.exists():
             return Results(saved.read_text())
@@ -96,21 +96,22 @@ class Suite:
     def _cluster(self, standbys: int) -> harness.Cluster:
         cluster = harness.Cluster(standbys)
         for server in cluster.servers:
-            server.set("log_statement", "all" if LOGS else "none")
+            server.set("log_statement", "all" if LOG_DIRECTORY else "none")
         self.prepare(cluster)
         return cluster
 
     def _run(self, title: str, cluster: harness.Cluster, gate: Gate | None = None) -> str:
         port = (gate or cluster.primary).port
-        place = harness.make_directory()
-        shutil.copytree(RUNNERS, place, dirs_exist_ok=True)
-        output, results = place / "output", place / "results"
+        work_dir = harness.make_directory()
+        shutil.copytree(RUNNERS, work_dir, dirs_exist_ok=True)
+        output, results = work_dir / "output", work_dir / "results"
         process = harness.start_process(
-            ["/usr/bin/env", "-C", place, *self.command(place, port), *(SELECTED or self.tests)], output, as_owner=True,
-            environment={"SUITE_PORT": str(port), "SUITE_RESULTS": str(results), "HOME": str(place)})
+            ["/usr/bin/env", "-C", work_dir, *self.command(work_dir, port), *(SELECTED_TESTS or self.tests)],
+            output, as_owner=True,
+            environment={"SUITE_PORT": str(port), "SUITE_RESULTS": str(results), "HOME": str(work_dir)})
         failure = supervise(process, cluster.primary, harness.LogFile(results))
-        if LOGS:
-            kept = Path(LOGS) / f"{self.source}-{title}"
+        if LOG_DIRECTORY:
+            kept = Path(LOG_DIRECTORY) / f"{self.source}-{title}"
             kept.mkdir(parents=True, exist_ok=True)
             logs = [each.log.path for each in (gate, *cluster.servers) if each]
             for path in filter(Path.exists, (output, results, *logs)):

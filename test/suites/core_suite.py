@@ -30,7 +30,7 @@ class CoreSuite:
     def _build_libraries(self) -> None:
         """Fills the directory of the shared libraries that tests load; only regress.so isn't in a package."""
         (headers,) = sources.tree_of(sources.HEADERS).glob("usr/include/postgresql/*/server")
-        with sources.filled(self._libraries) as unfinished:
+        with sources.atomic_directory(self._libraries) as unfinished:
             for name in ("refint.so", "autoinc.so"):
                 shutil.copy(self._installed / "lib" / name, unfinished)
             subprocess.run(["clang-19", "-w", "-O1", "-fPIC", "-shared", "-fwrapv", "-I", headers,

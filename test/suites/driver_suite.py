@@ -49,10 +49,10 @@ def check(source: str, *options: str, **settings) -> None:
     """Fails if a test passes directly but not through pgtorii, unless known.py lists it."""
     direct = run_directly(source, *options)
     with harness.Cluster(0) as cluster, Gate(cluster, num_init_children=40, max_pool=2, **settings) as gate:
-        through = run(source, gate.port, *options)
-    print(f"{len(direct.passed)} tests passed directly, {len(through.passed)} through pgtorii")
-    lost = sorted(direct.passed - through.passed)
+        proxied = run(source, gate.port, *options)
+    print(f"{len(direct.passed)} tests passed directly, {len(proxied.passed)} through pgtorii")
+    lost = sorted(direct.passed - proxied.passed)
     unknown = [name for name in lost if re.sub(r"\[.*", "", name.rpartition("::")[2]) not in known.DRIVERS[source]]
     for name in unknown:
-        print(f"{name}: {through.reasons.get(name, 'it did not run')[:500]}")
+        print(f"{name}: {proxied.reasons.get(name, 'it did not run')[:500]}")
     assert not unknown, f"{len(unknown)} tests fail through pgtorii alone, and are not known for it"

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs foreign test suites through pgtorii, in the way of test/cluster/run.py and with its options. Needs root.
+"""Runs third-party test suites through pgtorii, with the options of test/cluster/run.py. Needs root.
 
     test/suites/run.py --program build/debug/pgtorii [module [part of a test's name]]
 """

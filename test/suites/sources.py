@@ -15,13 +15,13 @@ from pathlib import Path
 import harness
 from run import Skip
 
-HOME = Path("/var/tmp/pgtorii-suites")
+CACHE_DIRECTORY = Path("/var/tmp/pgtorii-suites")
 SOURCE_LISTS = Path("/etc/apt/sources.list.d")
 
 SERVER = f"postgresql-{harness.find_server_programs().parent.name}"
 HEADERS = SERVER.replace("postgresql", "postgresql-server-dev")
 DRIVERS = {"psycopg3": "python3-psycopg", "asyncpg": "python3-asyncpg"}  # source package: installed binary package
-# Django and pgjdbc are unpacked, not installed, and are those of one release: their tests are selected by name.
+# Django and pgjdbc are unpacked, not installed, from a fixed Debian release, because tests are selected by name.
 RELEASE = "trixie"
 
 _trees: dict[str, Path] = {}
@@ -30,12 +30,12 @@ _errors: dict[str, str] = {}
 
 def get_all() -> None:
     """Gets what the suites need; no other function here uses the network."""
-    _get(SERVER, SERVER, _unpack_source)
-    _get(HEADERS, SERVER, _unpack_package)
+    _fetch_installed_version(SERVER, SERVER, _unpack_source)
+    _fetch_installed_version(HEADERS, SERVER, _unpack_package)
     for source, package in DRIVERS.items():
-        _get(source, package, _unpack_source)
-    _get_of_release({"python-django": _unpack_source, "libpgjava": _unpack_source,
-                     "libpostgresql-jdbc-java": _unpack_package})
+        _fetch_installed_version(source, package, _unpack_source)
+    _fetch_from_release({"python-django": _unpack_source, "libpgjava": _unpack_source,
+                         "libpostgresql-jdbc-java": _unpack_package})
 
 
 def tree_of(name: str) -> Path:
@@ -45,13 +45,13 @@ def tree_of(name: str) -> Path:
     return _trees[name]
 
 
-def _get(name: str, installed: str, unpack) -> None:
+def _fetch_installed_version(name: str, installed: str, unpack) -> None:
     try:
         version = _call("dpkg-query", "-W", "-f", "${source:Version}", installed)
-        target = HOME / f"{name}_{version}"
+        target = CACHE_DIRECTORY / f"{name}_{version}"
         if not target.exists():
             _add_source_lists()
-            with filled(target) as unfinished:
+            with atomic_directory(target) as unfinished:
                 unpack(f"{name}={version}", unfinished)
         _trees[name] = target / "tree"
     except RuntimeError as error:
@@ -62,15 +62,15 @@ def _get(name: str, installed: str, unpack) -> None:
             _errors[name] = str(error)
 
 
-def _get_of_release(packages: dict) -> None:
+def _fetch_from_release(packages: dict) -> None:
     with tempfile.TemporaryDirectory() as lists:
         options = None
         for name, unpack in packages.items():
-            target = HOME / f"{name}_{RELEASE}"
+            target = CACHE_DIRECTORY / f"{name}_{RELEASE}"
             try:
                 if not target.exists():
                     options = options or _fetch_release_lists(Path(lists))
-                    with filled(target) as unfinished:
+                    with atomic_directory(target) as unfinished:
                         unpack(name, unfinished, *options)
                 _trees[name] = target / "tree"
             except RuntimeError as error:
@@ -105,9 +105,9 @@ def _unpack_package(wanted: str, target: Path, *options: str) -> None:
 
 
 @contextlib.contextmanager
-def filled(target: Path):
+def atomic_directory(target: Path):
     """Yields a temporary directory and renames it on success, so an interrupted run leaves no partial result."""
-    HOME.mkdir(exist_ok=True)
+    CACHE_DIRECTORY.mkdir(exist_ok=True)
     unfinished = target.with_name(f"{target.name}.new")
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir()

@@ -1,4 +1,4 @@
-"""The database tests of Django through pgtorii, beside a direct connection."""
+"""The database tests of Django through pgtorii, compared with a direct connection."""
 
 from pathlib import Path
 

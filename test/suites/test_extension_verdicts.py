@@ -7,8 +7,9 @@ from verdicts import effects_gate, unknown_shares, verdict_of
 
 STANDBYS = 0
 
-# One for each name, with the fewest arguments. Triggers and support functions cannot be called from SQL.
-CALLS = """
+# Builds one call for each function name, with the fewest arguments. Omits triggers and support functions, which
+# cannot be called from SQL.
+SAMPLE_CALLS_QUERY = """
     SELECT DISTINCT ON (proname) proname, lanname,
            format('%s %I(%s)%s', CASE prokind WHEN 'p' THEN 'CALL' ELSE 'SELECT' END, proname,
                   (SELECT string_agg('NULL::' || type::regtype, ', ') FROM unnest(proargtypes) AS type),
@@ -19,37 +20,37 @@ CALLS = """
     ORDER BY proname, pronargs, pg_proc.oid"""
 
 
-def require(cluster, extension: str) -> None:
+def require_extension(cluster, extension: str) -> None:
     if not cluster.primary.one(f"SELECT count(*) FROM pg_available_extensions WHERE name = '{extension}'"):
         raise harness.Skip(f"{extension} is not installed for PostgreSQL {cluster.major}")
 
 
-def report(cluster, extension: str) -> None:
-    require(cluster, extension)
+def report_unknown_effects(cluster, extension: str) -> None:
+    require_extension(cluster, extension)
     cluster.run(f"CREATE DATABASE {extension}")
     with cluster.primary.session(dbname=extension) as direct:
         direct.run(f"CREATE EXTENSION {extension}")
-        calls = direct.rows(CALLS)
+        calls = direct.rows(SAMPLE_CALLS_QUERY)
     assert calls
     with effects_gate(cluster) as gate, gate.session(dbname=extension) as client:
         verdicts = {name: verdict_of(client, call) for name, _, call in calls}
     print(f"{extension}: {unknown_shares(list(verdicts.values()))}")
     for language in sorted({language for _, language, _ in calls}):
-        print(f"  {language}: {unknown_shares([verdicts[name] for name, its, _ in calls if its == language])}")
+        print(f"  {language}: {unknown_shares([verdicts[name] for name, lang, _ in calls if lang == language])}")
     unknown = [name for name, verdict in verdicts.items() if verdict.is_unknown("Session state")]
     print("  unknown session state:", textwrap.shorten(" ".join(unknown), 1000))
 
 
 def test_postgis(cluster):
-    report(cluster, "postgis")
+    report_unknown_effects(cluster, "postgis")
 
 
 def test_pg_partman(cluster):
-    report(cluster, "pg_partman")
+    report_unknown_effects(cluster, "pg_partman")
 
 
 def test_everyday_statements_beside_topology_and_raster_have_known_effects(cluster):
-    require(cluster, "postgis_topology")
+    require_extension(cluster, "postgis_topology")
     cluster.run("CREATE DATABASE places")
     with cluster.primary.session(dbname="places") as direct:
         for extension in ("postgis", "postgis_topology", "postgis_raster", "citext", "hstore", "ltree", "pg_trgm"):

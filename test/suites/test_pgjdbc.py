@@ -1,4 +1,4 @@
-"""The tests of pgjdbc that need a server, through pgtorii, beside a direct connection."""
+"""The tests of pgjdbc that need a server, through pgtorii, compared with a direct connection."""
 
 import re
 import subprocess
@@ -17,7 +17,7 @@ PACKAGES = """core jdbc test/core test/extensions test/jdbc2 test/jdbc2/optional
     test/jdbc42 test/plugin test/util test/xa"""
 USES_SERVER = re.compile(r"openDB|openPrivilegedDB|extends \w*Base\w*Test|extends CursorFetchTest")
 NEEDS_OTHER_LIBRARIES = re.compile(r"import (uk\.org|se\.jiderhamn)|StubEnvironment")  # which Debian does not have
-LEFT_OUT = {
+EXCLUDED_CLASSES = {
     # They connect to other addresses or ports, or load other files.
     "ConnectTimeoutTest", "LoginTimeoutTest", "ConnectionValidTest", "ObjectFactoryTest", "PgSQLXMLTest",
     "ChannelBindingRequiredTest",  # needs TLS
@@ -31,15 +31,15 @@ def java_files() -> dict[Path, str]:
     return {path: text for path, text in texts.items() if not NEEDS_OTHER_LIBRARIES.search(text)}
 
 
-def classes() -> list[str]:
+def selected_test_classes() -> list[str]:
     root = sources.tree_of("libpgjava") / "src/test/java/org/postgresql"
     paths = [path.relative_to(root) for path, text in java_files().items() if USES_SERVER.search(text)]
     return [".".join(path.with_suffix("").parts) for path in paths
-            if str(path.parent) in PACKAGES.split() and path.stem not in LEFT_OUT]
+            if str(path.parent) in PACKAGES.split() and path.stem not in EXCLUDED_CLASSES]
 
 
 def class_path() -> str:
-    """Compiles the tests, unless an earlier run has."""
+    """Returns the Java class path. Compiles the tests first, unless an earlier run has."""
     tree = sources.tree_of("libpgjava")
     jars = [sources.tree_of("libpostgresql-jdbc-java") / "usr/share/java/postgresql.jar",
             *(JARS / f"{name}.jar" for name in LIBRARIES.split())]
@@ -49,7 +49,7 @@ def class_path() -> str:
     runner = RUNNERS / "RunTests.java"
     compiled = tree.with_name(f"classes-{zlib.crc32(runner.read_bytes()):08x}")
     if not compiled.exists():
-        with sources.filled(compiled) as unfinished:
+        with sources.atomic_directory(compiled) as unfinished:
             subprocess.run(["java", "-XX:TieredStopAtLevel=1", "-cp",
                             f"{JARS}/eclipse-jdt-core.jar:{JARS}/eclipse-jdt-core-compiler-batch.jar",
                             "org.eclipse.jdt.internal.compiler.batch.Main", "-17", "-nowarn", "-proc:none", "-encoding",
@@ -57,7 +57,7 @@ def class_path() -> str:
     return f"{compiled}:{tree}/src/test/resources:{libraries}"
 
 
-def command(_place: Path, port: int) -> list:
+def command(_work_dir: Path, port: int) -> list:
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx1536m", "-cp", class_path(),
             f"-Dbuild.properties.relative.path={sources.tree_of('libpgjava')}", "-Dtest.url.PGHOST=127.0.0.1",
             f"-Dtest.url.PGPORT={port}", "RunTests"]
@@ -73,8 +73,8 @@ def prepare(cluster: harness.Cluster) -> None:
 
 
 def test_session_pooling():
-    Suite("libpgjava", classes(), command, prepare).check("session")
+    Suite("libpgjava", selected_test_classes(), command, prepare).check("session")
 
 
 def test_transaction_pooling():
-    Suite("libpgjava", classes(), command, prepare).check("transaction")
+    Suite("libpgjava", selected_test_classes(), command, prepare).check("transaction")

@@ -16,7 +16,7 @@ def run_directly() -> Outcome:
         return CoreSuite().run(cluster.primary.port)
 
 
-def check(standbys: int = 0, expected: dict = known.CORE, **settings) -> None:
+def check_regression_suite(standbys: int = 0, expected: dict = known.CORE, **settings) -> None:
     """Runs the suite, and fails on any differing line that `expected` does not list."""
     suite = CoreSuite()
     with harness.Cluster(standbys) as cluster:
@@ -39,29 +39,29 @@ def check(standbys: int = 0, expected: dict = known.CORE, **settings) -> None:
     assert not unknown, f"{unknown} tests differ in ways that are not known"
 
 
-def test_page():
+def test_known_differences_are_documented():
     known.check_page()
 
 
 def test_raw():
-    check(expected={}, waits=False, backend_clustering_mode="raw", connection_cache="off")
+    check_regression_suite(expected={}, waits=False, backend_clustering_mode="raw", connection_cache="off")
 
 
 def test_session_pooling():
-    check()
+    check_regression_suite()
 
 
 def test_transaction_pooling():
-    check(pool_mode="transaction")
+    check_regression_suite(pool_mode="transaction")
 
 
 def test_session_pooling_with_standby():
-    check(1, causal_reads="session")
+    check_regression_suite(1, causal_reads="session")
 
 
 def test_transaction_pooling_with_standby():
-    check(1, causal_reads="session", pool_mode="transaction")
+    check_regression_suite(1, causal_reads="session", pool_mode="transaction")
 
 
 def test_transaction_pooling_with_standby_and_cache():
-    check(1, causal_reads="session", pool_mode="transaction", memory_cache_enabled="on")
+    check_regression_suite(1, causal_reads="session", pool_mode="transaction", memory_cache_enabled="on")

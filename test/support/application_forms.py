@@ -38,15 +38,16 @@ class Statement:
     def bind(self, name: str = "", portal: str = "") -> bytes:
         return wire.bind(*self.values, statement=name, portal=portal)
 
-    def unnamed(self, style: random.Random, *, may_flush: bool = True) -> bytes:
-        """The messages up to Execute. postgres.js describes the statement, and waits unless it knows the types."""
+    def unnamed_messages(self, style: random.Random, *, may_flush: bool = True) -> bytes:
+        """Returns Parse, Bind and Execute for the unnamed statement. Some styles add a Describe, and a Flush as
+        postgres.js does when it needs the parameter types."""
         describe = wire.describe_statement()
         before, after = style.choice([(b"", b""), (b"", wire.describe_portal()), (describe, b""),
                                       (describe + wire.FLUSH * may_flush, b"")])
         return self.parse() + before + self.bind() + after + wire.execute()
 
 
-def claim(is_local: bool, rng: random.Random) -> Call:
+def jwt_claim_call(is_local: bool, rng: random.Random) -> Call:
     """Returns a call that sets a JWT claim, which is a custom setting. A few calls deviate from `is_local`."""
     name = rng.choice(CLAIMS)
     return Call(name.upper() if rng.random() < 0.1 else name,
@@ -131,7 +132,7 @@ def round_trip(client: wire.Wire, request: bytes) -> wire.Answer:
 def pipeline(statements: list[Statement], rng: random.Random) -> bytes:
     """Statements that are sent without waiting, with a Sync after each or only after the last."""
     separator = rng.choice((b"", wire.SYNC))
-    return separator.join(each.unnamed(rng, may_flush=False) for each in statements) + wire.SYNC
+    return separator.join(each.unnamed_messages(rng, may_flush=False) for each in statements) + wire.SYNC
 
 
 def shown(request: bytes) -> str:

@@ -63,6 +63,7 @@ def without_problems(log: str) -> str:
 
 
 def codes_on_page(page) -> set[str]:
+    """Returns the problem codes that the status page shows in a browser."""
     return set(page.execute_script(
         "return [...document.querySelectorAll('#problems li[data-code]')].map((each) => each.dataset.code)"))
 

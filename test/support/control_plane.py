@@ -24,7 +24,7 @@ class ControlPlane:
         self._namespace = "default"
         home = harness.make_directory(in_memory=True)
         self._log = harness.LogFile(home / "log")
-        self._configuration = f"--kubeconfig={home}/kubeconfig"
+        self._kubeconfig_option = f"--kubeconfig={home}/kubeconfig"
         authority, token = Authority(), secrets.token_hex()
         issued = authority.issue("kubernetes", "IP:127.0.0.1")
         (home / "tokens").write_text(f"{token},admin,1,system:masters\n")
@@ -46,7 +46,7 @@ class ControlPlane:
         except AssertionError:
             print(self._log.since())
             raise
-        self._start(self._programs / "kube-controller-manager", self._configuration, "--leader-elect=false",
+        self._start(self._programs / "kube-controller-manager", self._kubeconfig_option, "--leader-elect=false",
                     "--secure-port=0", "--controllers=deployment,replicaset,serviceaccount,endpointslice,disruption")
 
     def close(self) -> None:
@@ -72,7 +72,7 @@ class ControlPlane:
 
     def _call(self, *command, given: dict | None) -> str:
         with self._host.entered():
-            return chart.call(*command, self._configuration, f"--namespace={self._namespace}", given=given)
+            return chart.call(*command, self._kubeconfig_option, f"--namespace={self._namespace}", given=given)
 
     def _start(self, *command) -> None:
         with self._host.entered():

@@ -15,7 +15,8 @@ SOURCE = "127.0.0.100"  # HAProxy connects from here: the value for proxy_protoc
 
 
 class HAProxy:
-    """Listens on `port` of 127.0.0.1. Instances are numbered as in `gates`; a replacement must keep the two ports."""
+    """Listens on `port` of 127.0.0.1, and balances over the pgtorii instances `gates`, which are numbered from 0. An
+    instance that replaces one must keep its client and REST ports."""
 
     def __init__(self, gates: list[Gate], version: int = 2):
         program = shutil.which("haproxy") or shutil.which("/usr/sbin/haproxy")
@@ -23,8 +24,9 @@ class HAProxy:
             raise harness.Skip("HAProxy is not installed")
         self.port = harness.hold_port()
         self.directory = harness.make_directory()
-        printed = textwrap.dedent(re.search(r"^    listen .*\n(?: {8}.*\n)+", MANUAL_PAGE.read_text(), re.MULTILINE)[0])
-        text = re.sub(r"(?m)^ +server .*\n", "", printed).replace("bind :5432", f"bind 127.0.0.1:{self.port}")
+        manual_config = textwrap.dedent(re.search(r"^    listen .*\n(?: {8}.*\n)+", MANUAL_PAGE.read_text(),
+                                                  re.MULTILINE)[0])
+        text = re.sub(r"(?m)^ +server .*\n", "", manual_config).replace("bind :5432", f"bind 127.0.0.1:{self.port}")
         if version == 1:
             text = text.replace("send-proxy-v2", "send-proxy")
         for number, gate in enumerate(gates):

@@ -22,7 +22,7 @@ _CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def _call(function, *arguments: int) -> None:
+def _call_libc(function, *arguments: int) -> None:
     if function(*arguments) != 0:
         code = ctypes.get_errno()
         raise OSError(code, os.strerror(code))
@@ -40,9 +40,9 @@ class Host:
         self.address = ""  # the IPv4 address, once a Lan has connected the host
         original = _open_current_namespace()
         try:
-            _call(_libc.unshare, _CLONE_NEWNET)
+            _call_libc(_libc.unshare, _CLONE_NEWNET)
             self._namespace = _open_current_namespace()
-            _call(_libc.setns, original, _CLONE_NEWNET)
+            _call_libc(_libc.setns, original, _CLONE_NEWNET)
         except OSError as failure:
             raise Skip(f"no network namespaces here: {failure.strerror}") from failure
         finally:
@@ -59,16 +59,16 @@ class Host:
     def entered(self) -> Iterator[None]:
         """Moves this thread to the host for the block. Sockets and processes that it creates stay on the host."""
         original = _open_current_namespace()
-        _call(_libc.setns, self._namespace, _CLONE_NEWNET)
+        _call_libc(_libc.setns, self._namespace, _CLONE_NEWNET)
         try:
             yield
         finally:
-            _call(_libc.setns, original, _CLONE_NEWNET)
+            _call_libc(_libc.setns, original, _CLONE_NEWNET)
             os.close(original)
 
     def enter(self) -> None:
         """Moves this thread to the host permanently."""
-        _call(_libc.setns, self._namespace, _CLONE_NEWNET)
+        _call_libc(_libc.setns, self._namespace, _CLONE_NEWNET)
 
     @property
     def path(self) -> str:
@@ -86,7 +86,7 @@ class Host:
         """Runs `ip`, and returns its parsed JSON output."""
         return json.loads(self.run("ip", "-json", *arguments) or "[]")
 
-    def ip_each(self, commands: list[str]) -> None:
+    def ip_batch(self, commands: list[str]) -> None:
         """Runs `ip` once, for many commands."""
         self.run("ip", "-batch", "-", text="\n".join(commands))
 
@@ -109,8 +109,8 @@ class Lan:
     def __init__(self, *names: str):
         self.switch = Host("switch")
         self.hosts: dict[str, Host] = {}
-        self._slowed: dict[str, list[subprocess.Popen]] = {}  # the processes that delay each host's packets
-        self._input: tuple[int, ...] = ()  # both ends of the pipe that is the vde programs' standard input
+        self._delay_processes: dict[str, list[subprocess.Popen]] = {}  # the processes that delay each host's packets
+        self._stdin_pipe: tuple[int, ...] = ()  # both ends of the pipe that is the vde programs' standard input
         try:
             self.switch.ip("link", "add", "name", "lan", "type", "bridge")
             self.switch.run("nft", "add table bridge cuts; "
@@ -122,10 +122,10 @@ class Lan:
             host = self.hosts[name] = Host(name)
             host.address = f"{NETWORK}.{number}"
             cables += [f"link add {name} type veth peer name eth0 netns {host.path}", f"link set {name} master lan up"]
-        self.switch.ip_each(cables)
+        self.switch.ip_batch(cables)
         for number, host in enumerate(self.hosts.values(), 1):
-            host.ip_each([f"address add {host.address}/24 dev eth0", f"address add fd07::{number}/64 dev eth0 nodad",
-                          "link set eth0 up"])
+            host.ip_batch([f"address add {host.address}/24 dev eth0", f"address add fd07::{number}/64 dev eth0 nodad",
+                           "link set eth0 up"])
 
     def __enter__(self):
         return self
@@ -135,7 +135,7 @@ class Lan:
 
     def close(self) -> None:
         self.heal()
-        for each in self._input:
+        for each in self._stdin_pipe:
             os.close(each)
         for host in (self.switch, *self.hosts.values()):
             host.close()
@@ -155,36 +155,36 @@ class Lan:
             raise Skip("no wirefilter here; .packages names it")
         directory = harness.make_directory()
         near, far, old, cable = f"{host.name}-near", host.name, f"{host.name}-old", f"{host.name}-cable"
-        self.switch.ip_each([f"link set {host.name} down", f"link set {host.name} nomaster name {old}",
-                             f"link add {cable} type bridge"])
-        processes = self._slowed[host.name] = []
+        self.switch.ip_batch([f"link set {host.name} down", f"link set {host.name} nomaster name {old}",
+                              f"link add {cable} type bridge"])
+        processes = self._delay_processes[host.name] = []
         with self.switch.entered():
             for tap in (near, far):
-                processes.append(self._start(directory, "vde_switch", "-s", directory / tap, "-tap", tap))
+                processes.append(self._run_vde(directory, "vde_switch", "-s", directory / tap, "-tap", tap))
             harness.wait_until(lambda: all((directory / tap / "ctl").exists() for tap in (near, far)),
                                "both ends of the cable are there", alive=processes[-1])
-            processes.append(self._start(directory, "wirefilter", "-v", f"{directory / near}:{directory / far}", "-N",
-                                         "-d", f"{milliseconds}+{spread}"))
-        self.switch.ip_each([f"link set {old} master {cable} up", f"link set {near} master {cable} up",
-                             f"link set {far} master lan up", f"link set {cable} up"])
+            processes.append(self._run_vde(directory, "wirefilter", "-v", f"{directory / near}:{directory / far}", "-N",
+                                           "-d", f"{milliseconds}+{spread}"))
+        self.switch.ip_batch([f"link set {old} master {cable} up", f"link set {near} master {cable} up",
+                              f"link set {far} master lan up", f"link set {cable} up"])
 
     def heal(self) -> None:
         """Ends all cuts and delays."""
         self.switch.run("nft", "flush chain bridge cuts forward")
-        for name, processes in self._slowed.items():
+        for name, processes in self._delay_processes.items():
             for process in processes:
                 harness.kill_tree(process)  # this also removes its tap device
-            self.switch.ip_each([f"link delete {name}-cable", f"link set {name}-old down",
-                                 f"link set {name}-old name {name} master lan up"])
-        self._slowed.clear()
+            self.switch.ip_batch([f"link delete {name}-cable", f"link set {name}-old down",
+                                  f"link set {name}-old name {name} master lan up"])
+        self._delay_processes.clear()
 
-    def _start(self, directory: Path, *command: str | Path) -> subprocess.Popen:
+    def _run_vde(self, directory: Path, *command: str | Path) -> subprocess.Popen:
         """Starts a vde program with a pipe as standard input, because it exits at end of input."""
-        if not self._input:
-            self._input = os.pipe()
-        script = f'exec "$@" <&{self._input[0]}'
+        if not self._stdin_pipe:
+            self._stdin_pipe = os.pipe()
+        script = f'exec "$@" <&{self._stdin_pipe[0]}'
         return harness.start_process(["bash", "-c", script, "-", *command], directory / "log", as_owner=False,
-                                     descriptors=(self._input[0],))
+                                     descriptors=(self._stdin_pipe[0],))
 
 
 class HostedServer(harness.Server):
@@ -234,8 +234,8 @@ class HostedCluster(harness.Cluster):
             file.writelines(f"host {name} all {NETWORK}.0/24 trust\n" for name in ("all", "replication"))
 
 
-class HostedGate(Gate):
-    """The program under test on a host."""
+class HostedProxy(Gate):
+    """A pgtorii that runs in the network namespace of a host."""
 
     def __init__(self, host: Host, cluster: harness.Cluster, **settings):
         self.host = host

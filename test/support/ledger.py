@@ -31,7 +31,7 @@ class Client:
         self._rng = random.Random(number)
 
     def work(self, stopping: threading.Event) -> None:
-        operations = (self._by_statement, self._by_extended_query, self._by_transaction, self._read)
+        operations = (self._write_simple, self._write_extended, self._write_in_transaction, self._read)
         for count in itertools.count():
             if stopping.is_set():
                 return
@@ -59,17 +59,17 @@ class Client:
         return False
 
     @property
-    def _sql(self) -> str:
+    def _update_sql(self) -> str:
         return f"UPDATE accounts SET value = value + 1 WHERE id = {self.number}"
 
-    def _by_statement(self) -> None:
-        self._record(self.wire.query(self._sql), commits=True)
+    def _write_simple(self) -> None:
+        self._record(self.wire.query(self._update_sql), commits=True)
 
-    def _by_extended_query(self) -> None:
-        self._record(self.wire.ask(wire.ask(self._sql)), commits=True)
+    def _write_extended(self) -> None:
+        self._record(self.wire.ask(wire.ask(self._update_sql)), commits=True)
 
-    def _by_transaction(self) -> None:
-        for sql in ("BEGIN", self._sql):
+    def _write_in_transaction(self) -> None:
+        for sql in ("BEGIN", self._update_sql):
             answer = self.wire.query(sql)
             if not self._record(answer, commits=False):
                 if answer.status != "I":

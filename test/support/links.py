@@ -1,7 +1,7 @@
 """Network links between programs on the loopback interface. Each link can be cut or slowed by itself.
 
 Unlike with `hosts`, every address remains 127.0.0.1, and the test's own connections are never affected. The programs of
-a party run with a group ID of their own, by which nftables recognizes the connections that they open.
+a party (a simulated machine) run with their own group ID, by which nftables recognizes their connections.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ class Party:
     ports: list[int]  # the ports on which these processes listen
 
     def launcher(self, as_owner: bool) -> list[str]:
-        """The prefix of a command, run as root, that makes it a program of this party."""
+        """Returns the command prefix, to be run as root, that starts a program with this group ID."""
         return ["setpriv", *(("--reuid", harness.OWNER) if as_owner else ()), "--regid", str(self.group),
                 "--clear-groups", "--pdeathsig", "keep"]
 
@@ -45,27 +45,28 @@ class Links:
         self._host.enter()
 
     def party(self, *ports: int) -> Party:
+        """Returns a new simulated machine that listens on these ports."""
         return Party(self._groups.pop(0), list(ports))
 
     def cut(self, one: Party, *others: Party) -> contextlib.AbstractContextManager[None]:
-        """Drops all packets between one party and the others."""
-        return self._applied(one, others, "drop")
+        """Drops all packets between one simulated machine and the others, during a `with` block."""
+        return self._rule_in_effect(one, others, "drop")
 
     def slowed(self, kilobytes: int, one: Party, *others: Party) -> contextlib.AbstractContextManager[None]:
         """Drops the packets that exceed this rate per second."""
-        return self._applied(one, others, f"limit rate over {kilobytes} kbytes/second drop")
+        return self._rule_in_effect(one, others, f"limit rate over {kilobytes} kbytes/second drop")
 
     @contextlib.contextmanager
-    def _applied(self, one: Party, others: tuple[Party, ...], action: str) -> Iterator[None]:
+    def _rule_in_effect(self, one: Party, others: tuple[Party, ...], action: str) -> Iterator[None]:
         rules = [f"meta l4proto tcp ct mark {client.group} ct original proto-dst {port} {action}"
                  for other in others for client, server in ((one, other), (other, one)) for port in server.ports]
-        self._change(rules, 1)
+        self._update_rules(rules, 1)
         try:
             yield
         finally:
-            self._change(rules, -1)
+            self._update_rules(rules, -1)
 
-    def _change(self, rules: list[str], count: int) -> None:
+    def _update_rules(self, rules: list[str], count: int) -> None:
         with self._lock:
             self._rules.update(dict.fromkeys(rules, count))
             self._nft("flush chain inet links input", *(f"add rule inet links input {each}" for each in +self._rules))

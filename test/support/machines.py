@@ -17,7 +17,7 @@ from harness import Skip
 from hosts import Host, Lan
 
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
-UNITS = Path("/lib/systemd/system")
+SYSTEMD_UNITS = Path("/lib/systemd/system")
 PATH = "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 BOOT_SCRIPT = f"""set -e
 cd "$1"
@@ -57,19 +57,20 @@ def _own_control_group() -> Path:
 
 class Machine:
     def __init__(self, lan: Lan, host: Host):
-        if not (UNITS / "postgresql@.service").exists():
+        if not (SYSTEMD_UNITS / "postgresql@.service").exists():
             raise Skip("Debian's postgresql-common is not installed")
         self.host = host
         self.name = host.name
         self.directory = harness.make_directory(in_memory=True)
         self.disk = self.directory / "disk"
         self.log = harness.LogFile(self.disk / "var/log/services")
-        self._group = _own_control_group() / self.directory.name
+        self._cgroup = _own_control_group() / self.directory.name
         self._process: subprocess.Popen | None = None
         units, programs = self.disk / "lib/systemd/system", self.disk / "usr/local/bin"
         for each in (units / "service.d", programs, *(self.directory / name for name in ("etc", "work", "dev"))):
             each.mkdir(parents=True)
-        for each in (UNITS / "postgresql@.service", UNITS / "postgresql.service", PACKAGING / "pgtorii.service"):
+        for each in (SYSTEMD_UNITS / "postgresql@.service", SYSTEMD_UNITS / "postgresql.service",
+                     PACKAGING / "pgtorii.service"):
             shutil.copy(each, units)
         for each in ("sysinit", "basic", "multi-user", "network-online"):
             (units / f"{each}.target").write_text("[Unit]\nAllowIsolate=yes\n")
@@ -86,14 +87,14 @@ class Machine:
         return f"<{self.name}>"
 
     def boot(self) -> None:
-        self._group.mkdir()
+        self._cgroup.mkdir()
         log = self.directory / "boot.log"
         # On a reboot, use a time namespace to reset the uptime.
         uptime = int(time.clock_gettime(time.CLOCK_BOOTTIME))
         clock = ["--time", f"--boottime={20 - uptime}"] if self._process and Path("/proc/self/ns/time").exists() else []
         with self.host.entered():
             self._process = harness.start_process(
-                ["sh", "-ec", 'echo 0 >"$0/cgroup.procs"; exec "$@"', self._group, "unshare", "--cgroup", "--pid",
+                ["sh", "-ec", 'echo 0 >"$0/cgroup.procs"; exec "$@"', self._cgroup, "unshare", "--cgroup", "--pid",
                  "--uts", "--ipc", "--mount-proc", "--kill-child", *clock, "sh", "-c", BOOT_SCRIPT, "sh",
                  self.directory,
                  self.name], log, as_owner=False)
@@ -109,18 +110,18 @@ class Machine:
     def power_off(self) -> None:
         if self._process:
             harness.kill_tree(self._process)
-        if self._group.exists():
-            harness.wait_until(lambda: "populated 0" in (self._group / "cgroup.events").read_text(), "all have ended")
-        for directory, _, _ in os.walk(self._group, topdown=False):
+        if self._cgroup.exists():
+            harness.wait_until(lambda: "populated 0" in (self._cgroup / "cgroup.events").read_text(), "all have ended")
+        for directory, _, _ in os.walk(self._cgroup, topdown=False):
             os.rmdir(directory)
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
-        (self._group / "cgroup.freeze").write_text("1")
+        (self._cgroup / "cgroup.freeze").write_text("1")
         try:
             yield
         finally:
-            (self._group / "cgroup.freeze").write_text("0")
+            (self._cgroup / "cgroup.freeze").write_text("0")
 
     @property
     def shell(self) -> list[str]:

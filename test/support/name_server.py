@@ -26,7 +26,7 @@ class NameServer:
 
     def publish(self, name: str, *addresses: str) -> None:
         """Replaces all address records, and returns when they are served."""
-        def served() -> set[str]:
+        def resolved_addresses() -> set[str]:
             try:
                 return {each[4][0] for each in socket.getaddrinfo(name, None)}
             except socket.gaierror:
@@ -34,7 +34,8 @@ class NameServer:
 
         self._hosts.write_text("".join(f"{each} {name}\n" for each in addresses))
         self.process.send_signal(signal.SIGHUP)
-        harness.wait_until(lambda: served() == set(addresses), f"{name} has its addresses", alive=self.process)
+        harness.wait_until(lambda: resolved_addresses() == set(addresses), f"{name} has its addresses",
+                           alive=self.process)
 
     def wait_for_queries(self, name: str, count: int) -> None:
         mark = self.log.mark()

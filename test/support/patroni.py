@@ -67,10 +67,8 @@ class Member:
 
 
 class PatroniCluster:
-    """A leader and a replica. `servers` are as those of a Cluster. With `authority` the REST API uses TLS.
-
-    `dynamic` is added to Patroni's dynamic configuration.
-    """
+    """A Patroni leader and a replica, usable in place of a harness.Cluster. With `authority`, the REST API uses TLS.
+    `dynamic` is added to Patroni's dynamic configuration."""
 
     def __init__(self, authority: Authority | None = None, **dynamic):
         self._dynamic = dynamic
@@ -122,7 +120,7 @@ class PatroniCluster:
         return member
 
     def remove(self, member: Member) -> None:
-        """Stops its Patroni, which stops PostgreSQL. The member stays listed until its lease ends."""
+        """Stops the member's Patroni, which stops PostgreSQL. The member stays listed until its etcd lease ends."""
         member.process.terminate()
         harness.wait_for_end(member.process)
         self.servers.remove(member)

@@ -6,12 +6,13 @@ from pathlib import Path
 
 import harness
 import pgpool
-from hosts import HostedGate
+from hosts import HostedProxy
 from test_watchdog_hosts import ADDRESS, HostedTrio
 
 
-class PgpoolOnHost(HostedGate):
-    """Pgpool-II reads the same pgpool.conf, and ignores unknown parameters. start() does not wait the 12 s it takes."""
+class PgpoolOnHost(HostedProxy):
+    """Pgpool-II in place of pgtorii, with the same pgpool.conf: it ignores unknown parameters. start() does not wait
+    for its startup, which takes 12 s."""
 
     program = Path(pgpool.Pgpool.program() or "pgpool")
 
@@ -27,11 +28,11 @@ class PgpoolOnHost(HostedGate):
 
 
 class PgpoolTrio(HostedTrio):
-    def place_of(self, number: int) -> dict:
-        return {**super().place_of(number), f"heartbeat_hostname{number}": self.hosts[number].address,
+    def address_settings(self, number: int) -> dict:
+        return {**super().address_settings(number), f"heartbeat_hostname{number}": self.hosts[number].address,
                 f"heartbeat_port{number}": 9694}
 
-    def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> HostedGate:
+    def make_proxy(self, number: int, cluster: harness.Cluster, **settings) -> HostedProxy:
         return PgpoolOnHost(self.hosts[number], cluster, **settings)
 
     def __exit__(self, *_):
@@ -43,7 +44,7 @@ class PgpoolTrio(HostedTrio):
             with contextlib.suppress(AssertionError):  # wait_for_end() has killed the process
                 harness.wait_for_end(gate.process, 30)
 
-    def wait_for_leader(self, among: list | None = None) -> HostedGate:
+    def wait_for_leader(self, among: list | None = None) -> HostedProxy:
         """Waits until the life check runs on all nodes, and returns the node with the virtual IP."""
         for gate in among or self.alive():
             gate.log.wait_for("watchdog: lifecheck started", alive=gate.process)

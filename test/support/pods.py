@@ -55,7 +55,7 @@ class Pod:
         self._objects, self._secrets = objects, secrets
         self._spec = objects["Deployment/pgtorii"]["spec"]["template"]["spec"]
         (self._container,) = self._spec["containers"]
-        self._group = self._spec["securityContext"]["fsGroup"]
+        self._fs_group = self._spec["securityContext"]["fsGroup"]
         self._ports = {each["name"]: each["containerPort"] for each in self._container["ports"]}
         self._root, self._image = image.unpacked()
         self._home = harness.make_directory()
@@ -128,22 +128,23 @@ class Pod:
         for volume in self._spec["volumes"]:
             directory = self._home / volume["name"]
             directory.mkdir(exist_ok=True)
-            os.chown(directory, 0, self._group)
+            os.chown(directory, 0, self._fs_group)
             directory.chmod(0o3777 if volume.get("emptyDir", {}).get("medium") else 0o2777)
             (kind,) = volume.keys() - {"name"}
             if kind != "emptyDir":
-                self._swap(directory, self._files(kind, volume[kind]), volume[kind].get("defaultMode", 0o644))
+                self._replace_files(directory, self._volume_files(kind, volume[kind]),
+                                    volume[kind].get("defaultMode", 0o644))
 
-    def _files(self, kind: str, source: dict) -> dict[str, str]:
+    def _volume_files(self, kind: str, source: dict) -> dict[str, str]:
         if kind == "projected":
             return {name: text for each in source["sources"] for part in each.items()
-                    for name, text in self._files(*part).items()}
+                    for name, text in self._volume_files(*part).items()}
         name = source.get("secretName") or source["name"]
         data = self._secrets[name] if kind == "secret" else self._objects[f"ConfigMap/{name}"]["data"]
         return {each["path"]: data[each["key"]] for each in source["items"]} if "items" in source else data
 
     @staticmethod
-    def _swap(directory: Path, files: dict[str, str], mode: int) -> None:
+    def _replace_files(directory: Path, files: dict[str, str], mode: int) -> None:
         """Replaces a volume's files atomically, as the kubelet does: by redirecting the symbolic link ..data."""
         old = list(directory.glob("..20*"))
         new = Path(tempfile.mkdtemp(prefix="..20", dir=directory))
@@ -175,6 +176,6 @@ class Pod:
 
     def _as_user(self, *command: str) -> list[str]:
         ids = self._spec["securityContext"]
-        return ["setpriv", f"--reuid={ids['runAsUser']}", f"--regid={ids['runAsGroup']}", f"--groups={self._group}",
+        return ["setpriv", f"--reuid={ids['runAsUser']}", f"--regid={ids['runAsGroup']}", f"--groups={self._fs_group}",
                 "--no-new-privs", "--bounding-set=-all", "--pdeathsig=keep", "env", "-i", "HOME=/",
                 *self._image["Env"], *(f"{each['name']}={each['value']}" for each in self._container["env"]), *command]

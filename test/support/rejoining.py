@@ -42,7 +42,8 @@ def environment(server: harness.Server) -> dict[str, str]:
 
 
 def run(command: list, variables: dict[str, str]) -> Outcome:
-    # Linux may divide CPU time by session, and each server process has one. In ours, the command would starve.
+    # Linux may divide CPU time by session, and each server process has its own. Without a new session, the command
+    # would starve.
     done = subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, timeout=2 * harness.WAIT_LIMIT, check=False,
                           start_new_session=True)

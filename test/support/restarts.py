@@ -7,11 +7,11 @@ import harness
 
 
 class Restarts:
-    """`command` leaves a request in a file, and a thread restarts the server."""
+    """Provides `command` as restart_command. It creates a request file, upon which a thread restarts the server."""
 
     def __init__(self, cluster: harness.Cluster):
         self.while_stopped = lambda: None
-        self.starts = True  # otherwise the command fails after the shutdown
+        self.starts = True  # if False, the server stays down and the command fails
         self._cluster = cluster
         self._directory = harness.make_directory()
         self.command = (f"cd {shlex.quote(str(self._directory))}; touch %d; while test -e %d; do sleep 0.02; done; "

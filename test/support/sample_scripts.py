@@ -35,14 +35,14 @@ def give_to_owner(path: Path) -> None:
         shutil.chown(path, harness.OWNER, harness.OWNER)
 
 
-def _replace(text: str, pattern: str, replacement: str) -> str:
+def _must_replace(text: str, pattern: str, replacement: str) -> str:
     text, count = re.subn(pattern, lambda _: replacement, text, flags=re.MULTILINE)
     assert count, f"the sample script does not contain {pattern!r}"
     return text
 
 
 class SampleScripts:
-    """Create it before pgtorii starts: servers without wal_log_hints, which pg_rewind requires, are restarted.
+    """Installs the scripts. Do so before pgtorii starts: servers are restarted to set wal_log_hints for pg_rewind.
 
     With `slots`, each standby gets the replication slot that the scripts expect. `rewind_delay` makes pg_rewind slower
     by that many seconds. `log` receives the output of the scripts.
@@ -54,13 +54,13 @@ class SampleScripts:
         self.log = harness.LogFile(self.directory / "scripts.log")
         self._bin = self.directory / "bin"
         self._calls = harness.LogFile(self.directory / "calls")
-        self._requests = self.directory / "start_requests"
+        self._start_fifo = self.directory / "start_requests"
         self._is_closed = False
         self._make_files()
         self._make_programs(rewind_delay)
         self._make_scripts()
         for server in cluster.servers:
-            self._prepare(server, slots)
+            self._prepare_server(server, slots)
         threading.Thread(target=self._start_servers, daemon=True).start()
 
     def __enter__(self):
@@ -104,7 +104,7 @@ class SampleScripts:
     def _make_files(self) -> None:
         self._bin.mkdir()
         (self.directory / "archive").mkdir()
-        os.mkfifo(self._requests)
+        os.mkfifo(self._start_fifo)
         self.log.path.touch()
         self._calls.path.touch()
         (self.directory / "pcppass").touch(mode=0o600)
@@ -130,30 +130,30 @@ class SampleScripts:
         self._write_program(
             "pg_ctl", f'[ "${{@: -1}}" = start ] || exec {real}/pg_ctl "$@"',
             f"result={self.directory}/started.$$",
-            f'echo "${{@: -2:1}} $result" 1<>{self._requests}',
+            f'echo "${{@: -2:1}} $result" 1<>{self._start_fifo}',
             f"while [ ! -s $result ]; do [ $SECONDS -lt {harness.WAIT_LIMIT} ] || exit 1; sleep 0.1; done",
             "read -r status <$result; rm -f $result; exit $status")
 
     def _make_scripts(self) -> None:
         common = {"PGHOME": self.directory, "SSH_OPTIONS": "", "REPL_SLOT_NAME": "$SERVER_NAME"}
-        self._install("failover", self._read_sample("failover", common))
+        self._install_script("failover", self._read_sample("failover", common))
         text = self._read_sample("follow_primary", common | {
             "REPLUSER": "postgres", "PCP_USER": pcp.USER, "PGPOOL_PATH": PCP_PROGRAMS, "PCP_PORT": "${13}"})
-        text = _replace(text, r"application_name=\S+", "application_name=$SERVER_NAME")
-        text = _replace(text, r"/\S+/\.pgpass", f"{self.directory}/pgpass")
+        text = _must_replace(text, r"application_name=\S+", "application_name=$SERVER_NAME")
+        text = _must_replace(text, r"/\S+/\.pgpass", f"{self.directory}/pgpass")
         if Pgpool.version() < (4, 6):  # later samples use no WAL archive
-            text = _replace(text, r"^ARCHIVEDIR=.*", f"ARCHIVEDIR={self.directory}/archive")
-            text = _replace(text, r"\bscp\b", f"{self._bin}/scp")
-        self._install("follow_primary", _replace(text, r"\blocalhost\b", "127.0.0.1"))
+            text = _must_replace(text, r"^ARCHIVEDIR=.*", f"ARCHIVEDIR={self.directory}/archive")
+            text = _must_replace(text, r"\bscp\b", f"{self._bin}/scp")
+        self._install_script("follow_primary", _must_replace(text, r"\blocalhost\b", "127.0.0.1"))
 
     @staticmethod
     def _read_sample(name: str, variables: dict) -> str:
         text = (SAMPLES / f"{name}.sh.sample").read_text()
         for variable, value in variables.items():
-            text = _replace(text, rf"^{variable}=.*", f"{variable}={value}")
+            text = _must_replace(text, rf"^{variable}=.*", f"{variable}={value}")
         return text
 
-    def _install(self, name: str, text: str) -> None:
+    def _install_script(self, name: str, text: str) -> None:
         """Installs a script with a wrapper that records each call. The wrapper rejects unknown data directories, since
         the script may remove one."""
         (self._bin / f"{name}.sh").write_text(text)
@@ -167,7 +167,7 @@ class SampleScripts:
             f"export PGUSER=postgres PGHOST={self.cluster.directory}",
             f'exec bash {self._bin}/{name}.sh "$@"')
 
-    def _prepare(self, server: harness.Server, slots: bool) -> None:
+    def _prepare_server(self, server: harness.Server, slots: bool) -> None:
         """Moves the replication settings out of postgresql.auto.conf, which would override those of the script."""
         values = {name: server.one(f"SHOW {name}") for name in ("primary_conninfo", "primary_slot_name")}
         if slots and server is not self.cluster.primary and not values["primary_slot_name"]:
@@ -190,7 +190,7 @@ class SampleScripts:
         """Serves the scripts' "pg_ctl start" requests. Never returns, because a process of the harness is killed when
         the thread that started it exits."""
         servers = {str(each.directory): each for each in self.cluster.servers}
-        with open(os.open(self._requests, os.O_RDWR)) as requests:
+        with open(os.open(self._start_fifo, os.O_RDWR)) as requests:
             for request in requests:
                 directory, result = request.split()
                 status = 1

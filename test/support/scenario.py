@@ -97,6 +97,7 @@ class AdminGate(Gate):
                           f"an event is blocked by {words!r}")
 
     def until_probed(self, server: harness.Server, count: int = 3) -> None:
+        """Waits until pgtorii has checked the server's role `count` more times."""
         mark = server.log.mark()
         self.until(lambda: server.statements(mark).count("SELECT pg_catalog.pg_is_in_recovery()") >= count,
                    f"{server.name} was probed {count} times")

@@ -16,9 +16,9 @@ CHECK_DATABASE = "template1"  # health and replication checks use this database,
 LOOKUP_ROUND_TRIPS = 6  # the most round trips of one catalog lookup
 QUIET_SECONDS = 0.05  # seconds without a request, after which background work counts as finished
 
-_CANCEL = wire.cancel_request(0, b"")[4:8]
-_UNCOUNTED = {"", "BEGIN", "COMMIT", "ROLLBACK", "DISCARD SEQUENCES"}
-_REST_OF_NAME = re.compile(r"^[\w /:]*: ")  # server_log leaves it before the text if a statement's name has a colon
+_CANCEL_CODE = wire.cancel_request(0, b"")[4:8]
+_UNCOUNTED_SQL = {"", "BEGIN", "COMMIT", "ROLLBACK", "DISCARD SEQUENCES"}
+_REST_OF_NAME = re.compile(r"^[\w /:]*: ")  # left by server_log if a prepared statement's name has a colon
 
 
 @dataclass
@@ -41,7 +41,7 @@ class Meter(Relay):
     def __init__(self, stage: stages.Stage):
         super().__init__(target=stage.cluster.primary.port)
         self._logs = [server.log for server in stage.cluster.servers]
-        self._expected = set(_UNCOUNTED)
+        self._client_sql = set(_UNCOUNTED_SQL)
         self._cost = Cost()
         self._last_request = 0.0
         stage.enter_context(self)
@@ -51,12 +51,12 @@ class Meter(Relay):
 
     def run(self, client: wire.Wire, *requests: str | tuple) -> None:
         """Runs statements, which do not count as internal."""
-        self._expected.update(each if isinstance(each, str) else each[0] for each in requests)
+        self._client_sql.update(each if isinstance(each, str) else each[0] for each in requests)
         stages.run(client, *requests)
 
     @contextlib.contextmanager
     def counting(self):
-        """Yields a cost. Its numbers grow during the block, and its statements are filled in at the end."""
+        """Yields a Cost. Its counters grow during the block, and its statements are filled in at the end."""
         self._wait_for_quiet()
         marks = [log.mark() for log in self._logs]
         cost = self._cost = Cost()
@@ -86,7 +86,7 @@ class Meter(Relay):
     def _is_internal(self, text: str) -> bool:
         """Whether pgtorii generated this text. It may also join several of the client's statements for a standby."""
         parts = {part.strip() for part in _REST_OF_NAME.sub("", text).split(";")}
-        return text not in self._expected and not parts <= self._expected
+        return text not in self._client_sql and not parts <= self._client_sql
 
     def _wait_for_quiet(self) -> None:
         harness.wait_until(lambda: time.monotonic() - self._last_request > QUIET_SECONDS,
@@ -96,7 +96,7 @@ class Meter(Relay):
         unread = bytearray()
         is_counted = None
 
-        def take(length_at: int) -> bytes:
+        def pop_message(length_at: int) -> bytes:
             end = length_at + int.from_bytes(unread[length_at:length_at + 4], "big")
             if len(unread) < max(end, length_at + 4):
                 return b""
@@ -107,15 +107,15 @@ class Meter(Relay):
         def observe(data: bytes) -> None:
             nonlocal is_counted
             unread.extend(data)
-            while is_counted is None and (packet := take(0)):
-                if packet[4:8] == _CANCEL:
+            while is_counted is None and (packet := pop_message(0)):
+                if packet[4:8] == _CANCEL_CODE:
                     self._cost.cancels += 1
                 elif packet != wire.SSL_REQUEST:
                     is_counted = wire.cstr(CHECK_DATABASE) not in packet
                     self._cost.connections += is_counted
             if is_counted:
                 self._last_request = time.monotonic()
-                kinds = {message[:1] for message in iter(lambda: take(1), b"")}
-                self._cost.round_trips += bool(kinds & {b"Q", b"S", b"H"})  # requests that arrive together share one
+                kinds = {message[:1] for message in iter(lambda: pop_message(1), b"")}
+                self._cost.round_trips += bool(kinds & {b"Q", b"S", b"H"})  # one for requests that arrive together
 
         return observe

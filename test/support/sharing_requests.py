@@ -19,18 +19,18 @@ class Requests:
 
     def __init__(self, rng: random.Random):
         self._rng = rng
-        self._styles = [rng.getrandbits(32) for _ in range(2)]
+        self._style_seeds = [rng.getrandbits(32) for _ in range(2)]
         self._names: dict[bytes, str] = {}  # the names of prepared statements, by Parse message
 
     def _set_config(self, local_share: float) -> Statement:
         rng = self._rng
-        style = random.Random(rng.choice(self._styles))
+        style = random.Random(rng.choice(self._style_seeds))
         is_local = rng.random() < local_share
         calls = []
         for _ in range(style.choice((1, 1, 2, 4))):
             kind, name = rng.random(), rng.choice(list(SETTINGS))
             calls.append(forms.failing_call(is_local, rng) if kind < 0.05 else
-                         forms.claim(is_local, rng) if kind < 0.55 else
+                         forms.jwt_claim_call(is_local, rng) if kind < 0.55 else
                          Call(name, rng.choice(SETTINGS[name]), is_local))
         return forms.set_config(calls, style, rng)
 
@@ -40,7 +40,7 @@ class Requests:
             return forms.in_list("SELECT name FROM place WHERE name", ("one", "two", "/*", "a', 'b"), rng, rng)
         return Statement(rng.choice(READS))
 
-    def _send(self, statement: Statement) -> list[bytes]:
+    def _requests_for(self, statement: Statement) -> list[bytes]:
         rng = self._rng
         variant = rng.random()
         if variant < 0.4:
@@ -50,12 +50,12 @@ class Requests:
         if variant < 0.46:
             return [statement.parse() + statement.bind() + wire.SYNC]
         if variant < 0.52:  # the portal keeps its parameters while other statements run
-            return [statement.parse() + statement.bind(portal="later") + wire.SYNC, *self._send(self._read()),
+            return [statement.parse() + statement.bind(portal="later") + wire.SYNC, *self._requests_for(self._read()),
                     wire.execute("later") + wire.close_portal("later") + wire.SYNC]
         statement = forms.with_trace_comment(statement, rng, rng)
         if variant < 0.7 and not statement.values:
             return [wire.query(statement.text)]
-        return [statement.unnamed(rng) + wire.SYNC]
+        return [statement.unnamed_messages(rng) + wire.SYNC]
 
     def next(self) -> list[bytes]:
         """Returns a few requests, followed by a read of the session state that they leave."""
@@ -71,5 +71,6 @@ class Requests:
             parts = [forms.pipeline(statements, rng)]
         else:
             parts = [part for each in statements
-                     for part in (self._send(each) if each.text.startswith("SELECT") else [wire.query(each.text)])]
-        return parts + self._send(self._read())
+                     for part in (self._requests_for(each) if each.text.startswith("SELECT")
+                                  else [wire.query(each.text)])]
+        return parts + self._requests_for(self._read())

@@ -2,7 +2,7 @@
 
 A scenario is a function that takes a `Stage` and the values of a case. Each run has an empty database and its own
 pgtorii. Standbys replay a transaction before its commit is acknowledged, so a stale row can only come from the cache.
-With PGTORII_ALL_MODES=1, the variants of a case also run in every configuration.
+Minor cases ("variants") run in only one mode each, or in all with PGTORII_ALL_MODES=1.
 """
 
 import contextlib
@@ -47,7 +47,7 @@ CREATE SCHEMA public;
 # A str uses the simple protocol, and a tuple of SQL and parameters the extended protocol. Bytes are sent unchanged.
 Request = str | tuple | bytes
 
-_numbers = itertools.count()
+_name_suffixes = itertools.count()
 
 
 def prepare(cluster: harness.Cluster) -> None:
@@ -76,7 +76,7 @@ def ask(client: wire.Wire, request: Request) -> wire.Answer:
 
 
 def outcome(client: wire.Wire, request: Request) -> str:
-    """The values of all rows with commas between them, or the SQLSTATE."""
+    """Runs a request. Returns the values of all rows with commas between them, or the SQLSTATE of its error."""
     answer = ask(client, request)
     if answer.error:
         return answer.error["C"]
@@ -106,7 +106,7 @@ def reads(client: wire.Wire, request: Request, wanted: str, who: str = "a client
 
 def wait_for_catalog(client: wire.Wire) -> None:
     """Waits for pending catalog lookups: the lookup of a new name queues behind them."""
-    expect(client, f"SELECT FROM missing_{next(_numbers)}", "42P01")
+    expect(client, f"SELECT FROM missing_{next(_name_suffixes)}", "42P01")
 
 
 class Memcached:
@@ -145,30 +145,30 @@ class Stage(contextlib.ExitStack):
         self.settings = settings
         self._gate = None
         self._stats_clients: dict[Gate, wire.Wire] = {}
-        self._owner = self.direct()
+        self._direct_client = self.direct()
         self.define(DROP_ALL)
 
     def define(self, sql: str) -> None:
         """Runs SQL on a direct connection."""
-        run(self._owner, sql)
+        run(self._direct_client, sql)
 
     def oracle(self, request: Request) -> str:
         """Returns the rows or the SQLSTATE that a direct connection to the primary gets."""
-        return outcome(self._owner, request)
+        return outcome(self._direct_client, request)
 
     def direct(self, **start_up) -> wire.Wire:
         client = self.enter_context(wire.Wire(self.cluster.primary.port))
         return client.log_in(**{"user": "postgres", "database": "postgres", **start_up})
 
     def start_gate(self, **more) -> Gate:
-        usual = {"catalog_check_interval": "500ms", "causal_reads_poll": 1, "causal_reads_by_table": "on"}
-        gate = Gate(self.cluster, **usual | self.settings | more)
+        defaults = {"catalog_check_interval": "500ms", "causal_reads_poll": 1, "causal_reads_by_table": "on"}
+        gate = Gate(self.cluster, **defaults | self.settings | more)
         self.callback(lambda: gate.process.returncode is not None or gate.stop())
         return gate
 
     @property
     def gate(self) -> Gate:
-        """The stage's pgtorii, which starts at first use."""
+        """The pgtorii of this run, which starts at first use."""
         self._gate = self._gate or self.start_gate()
         return self._gate
 
@@ -201,21 +201,21 @@ class Stage(contextlib.ExitStack):
 
 def play(cluster: harness.Cluster, scenario: Callable, modes: dict, cases: dict[str, tuple] | None = None, *,
          variants: dict[str, tuple] | None = None, **settings) -> None:
-    """Runs each case in every mode, and each variant in one mode, round-robin. Reports all failed runs together at the
-    end."""
+    """Calls `scenario` with the arguments of each case in every mode (pgtorii configuration), and with those of each
+    variant in one mode, round-robin. Reports all failed runs together at the end."""
     cases = cases or ({} if variants else {scenario.__name__: ()})
-    plays = [(name, values, mode) for name, values in cases.items() for mode in modes]
+    runs = [(name, values, mode) for name, values in cases.items() for mode in modes]
     next_modes = itertools.cycle(mode for mode in modes if mode not in DIRECT)
     for name, values in (variants or {}).items():
-        plays += [(name, values, mode) for mode in (modes if RUNS_ALL_MODES else [next(next_modes)])]
+        runs += [(name, values, mode) for mode in (modes if RUNS_ALL_MODES else [next(next_modes)])]
     failures = []
-    for name, values, mode in plays:
+    for name, values, mode in runs:
         try:
             with Stage(cluster, None if mode in DIRECT else modes[mode] | settings) as stage:
                 scenario(stage, *values)
         except AssertionError as failure:
             failures.append(f"{name}; {mode}: {str(failure) or traceback.format_exc(-1)}")
-    assert not failures, f"{len(failures)} of {len(plays)} plays failed:\n  " + "\n  ".join(failures)
+    assert not failures, f"{len(failures)} of {len(runs)} plays failed:\n  " + "\n  ".join(failures)
 
 
 # Scenarios shared by several modules ---------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""Scripts like those of tenant_scripts.py whose clients use the forms of application_forms.py."""
+"""Random multi-client scripts (tenant_scripts.py) whose clients send statements as web frameworks do."""
 
 import random
 import re
@@ -30,10 +30,10 @@ class ApplicationGenerator(Generator):
 
     def __init__(self, seed: int, version: int, has_standbys: bool):
         super().__init__(seed, version, has_standbys)
-        self._indirect = {Purpose.DDL}
+        self._wrapped_purposes = {Purpose.DDL}
         self._has_claims = self._rng.random() < 0.5
         if self._has_claims:
-            self._add(Purpose.READ, lambda *_: Action(Form.QUERY, f"{forms.READ_CLAIMS} FROM public.one"))
+            self._add_pattern(Purpose.READ, lambda *_: Action(Form.QUERY, f"{forms.READ_CLAIMS} FROM public.one"))
 
     def _possible_subjects(self) -> list[Subject]:
         return [each for each in subjects(self._version)
@@ -46,7 +46,7 @@ class ApplicationGenerator(Generator):
             is_local = (found[2] == "true") != (rng.random() < 0.1)
             calls = [Call(found[1], None if rng.random() < 0.05 else action.value, is_local)]
             for _ in range(style.choice((0, 1, 1, 2))):
-                calls.append(forms.claim(is_local, rng) if self._has_claims else
+                calls.append(forms.jwt_claim_call(is_local, rng) if self._has_claims else
                              replace(calls[0], value=self._expand(pattern, rng.choice(self._clients))[0].value))
             if rng.random() < 0.07:
                 calls[-1] = forms.failing_call(is_local, rng)
@@ -54,14 +54,14 @@ class ApplicationGenerator(Generator):
             return forms.set_config(calls, style, rng)
         if action.text.endswith(RANGE_CONDITION):
             return forms.in_list(action.text.removesuffix(RANGE_CONDITION), ("1", "2", "3"), style, rng)
-        return Statement(action.as_statement().filled("$1"), (action.value,) * action.has_param)
+        return Statement(action.as_statement().to_sql("$1"), (action.value,) * action.has_param)
 
     def _send(self, client: str, purpose: Purpose, request: bytes) -> None:
         self._steps.append(Step(client, purpose, forms.shown(request), request))
 
-    def _do(self, client: str, pattern: Pattern) -> None:
+    def _emit(self, client: str, pattern: Pattern) -> None:
         if pattern.purpose is Purpose.DDL:
-            super()._do(client, pattern)
+            super()._emit(client, pattern)
             return
         statement, style = self._statement(client, pattern), random.Random(pattern.seed + 2)
         variant = style.random()
@@ -78,14 +78,14 @@ class ApplicationGenerator(Generator):
             self._query(client, forms.with_trace_comment(statement, style, self._rng).text, pattern.purpose)
         else:
             self._send(client, pattern.purpose,
-                       forms.with_trace_comment(statement, style, self._rng).unnamed(style) + wire.SYNC)
+                       forms.with_trace_comment(statement, style, self._rng).unnamed_messages(style) + wire.SYNC)
 
-    def _do_together(self, client: str, patterns: list[Pattern]) -> None:
+    def _emit_together(self, client: str, patterns: list[Pattern]) -> None:
         purpose = max((pattern.purpose for pattern in patterns), key=lambda each: each.value)
         if purpose is Purpose.DDL:
-            super()._do_together(client, patterns)
+            super()._emit_together(client, patterns)
             return
-        statements = [self._statement(client, pattern) for pattern in (*patterns, self._pattern(Purpose.READ))]
+        statements = [self._statement(client, pattern) for pattern in (*patterns, self._pick_pattern(Purpose.READ))]
         if self._rng.random() < 0.5:
             self._send(client, purpose, forms.pipeline(statements, self._rng))
         else:  # a COMMIT before the Sync would be skipped after an error

@@ -50,7 +50,7 @@ class Player:
         self._pause = pause
         self._idle: dict[str, wire.Wire] = {}
         self._admin = wire.Wire(port).log_in(**LOGINS[ADMINISTRATOR])
-        self._played = 0
+        self._scripts_run = 0
 
     def close(self) -> None:
         for connection in (self._admin, *self._idle.values()):
@@ -62,8 +62,8 @@ class Player:
 
     def _set_up(self, definitions: list[Definition], restores_catalog: bool) -> None:
         """Resets the database in one transaction. The comment on the table `one` holds the last script's cleanup."""
-        self._played += 1
-        if self._played % SCRIPTS_PER_VACUUM == 0:
+        self._scripts_run += 1
+        if self._scripts_run % SCRIPTS_PER_VACUUM == 0:
             self._run_as_admin("VACUUM")
         drops = "".join(f"{each.drop};" for each in reversed(definitions))
         self._run_as_admin(f"""
@@ -132,8 +132,8 @@ class Difference:
 
 
 def compare(script: list[Step], oracle: Player, tested: Player) -> Difference | None:
-    """Returns the first difference. The script is cut before a step that hits the oracle's lock_timeout, because a read
-    from the cache or on a standby would not wait for the lock."""
+    """Returns the first difference from `oracle`, the direct connection. The script is cut before a step that hits
+    lock_timeout there, because a read from the cache or on a standby would not wait for the lock."""
     wanted = []
     with contextlib.closing(oracle.play(script)) as outcomes:
         for outcome in outcomes:
@@ -147,7 +147,7 @@ def compare(script: list[Step], oracle: Player, tested: Player) -> Difference | 
     return None
 
 
-def without(script: list[Step], start: int, count: int) -> list[Step]:
+def without_steps(script: list[Step], start: int, count: int) -> list[Step]:
     """Removes a range of steps. A transaction's first and last steps are always removed together."""
     removed = {step.transaction for step in script[start:start + count]} - {0}
     return [step for step in script[:start] + script[start + count:] if step.transaction not in removed]
@@ -161,7 +161,7 @@ def shrink(found: Difference, try_script: Callable[[list[Step]], Difference | No
         end = before - 1
         while end > 0:
             start = max(end - count, 0)
-            found = try_script(without(found.script, start, end - start)) or found
+            found = try_script(without_steps(found.script, start, end - start)) or found
             end = min(start, len(found.script) - 1)
         if count == 1 and len(found.script) == before:
             return found

@@ -1,6 +1,6 @@
 """Wraps SQL in nested functions, views, triggers and similar objects, so that a client runs it indirectly.
 
-An `Action` is a piece of SQL. `Wrappers.around` defines an object that contains it, and returns the action that uses
+An `Action` is a piece of SQL. `Wrappers.wrap` defines an object that contains it, and returns the action that uses
 this object. Wrappers are independent of their content, which can be a SET, a read, a write or DDL.
 """
 
@@ -29,6 +29,8 @@ class Definition:
 
 @dataclass(frozen=True)
 class Action:
+    """A piece of SQL, the value for its placeholder, and the database objects that it `needs`."""
+
     form: Form
     text: str
     value: str = ""
@@ -40,7 +42,7 @@ class Action:
     def has_param(self) -> bool:
         return PARAM in self.text
 
-    def filled(self, argument: str | None = None) -> str:
+    def to_sql(self, argument: str | None = None) -> str:
         """Returns the text with `argument` for the placeholder. The default is the action's value as a literal."""
         return self.text.replace(PARAM, argument or f"'{self.value}'")
 
@@ -48,7 +50,7 @@ class Action:
         return replace(self, form=Form.QUERY, text=f"SELECT {self.text}") if self.form is Form.EXPRESSION else self
 
 
-def quoted(text: str) -> str:
+def dollar_quoted(text: str) -> str:
     """Dollar-quotes the text, with a tag that it does not contain."""
     tag = next(tag for tag in ("$$", *(f"${letter}$" for letter in "abcdefghij")) if tag not in text)
     return f"{tag}{text}{tag}"
@@ -64,21 +66,22 @@ class Wrappers:
         self._has_standbys = has_standbys
         self._names: dict[str, str] = {}
 
-    def around(self, action: Action, rng: random.Random, *, only_reads: bool = False) -> Action:
-        wrappers = [self._function] * 5
+    def wrap(self, action: Action, rng: random.Random, *, only_reads: bool = False) -> Action:
+        """Wraps the action in a random kind of object, and returns the action that uses this object."""
+        wrappers = [self._in_function] * 5
         if not only_reads:
-            wrappers += [self._procedure, self.block, self._trigger]
+            wrappers += [self._in_procedure, self.in_do_block, self._in_trigger]
         if action.form is Form.EXPRESSION:
-            wrappers += [self._computed_column]
-        if action.form in (Form.EXPRESSION, Form.QUERY) and not action.resolves_late:  # these resolve names at once
-            wrappers += [self._view] * 2
+            wrappers += [self._in_computed_column]
+        if action.form in (Form.EXPRESSION, Form.QUERY) and not action.resolves_late:  # a view binds names early
+            wrappers += [self._in_view] * 2
             if action.form is Form.EXPRESSION and not only_reads:
-                wrappers += [self._default]
+                wrappers += [self._in_column_default]
         return rng.choice(wrappers)(action, rng)
 
     def immutable_function(self, action: Action) -> Action:
         """Wraps the action in a function that runs at planning time, and so must not be used in a cached plan."""
-        body = quoted(f"BEGIN RETURN {action.filled('$1')}; END")
+        body = dollar_quoted(f"BEGIN RETURN {action.to_sql('$1')}; END")
         create = f"CREATE FUNCTION public.<name>(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS {body}"
         return self._define(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
                             f"public.<name>({PARAM})")
@@ -106,14 +109,14 @@ class Wrappers:
         into = " INTO result" if statement.form is Form.QUERY else ""
         if rng.random() < 0.3:
             using = f" USING {argument}" if argument and action.has_param else ""
-            work = f"EXECUTE {quoted(statement.filled(argument and '$1'))}{into}{using};"
+            work = f"EXECUTE {dollar_quoted(statement.to_sql(argument and '$1'))}{into}{using};"
         else:
-            work = f"{statement.filled(argument)}{into};"
+            work = f"{statement.to_sql(argument)}{into};"
         if rng.random() < 0.1:  # a subtransaction
             work = f"BEGIN {work} EXCEPTION WHEN division_by_zero THEN NULL; END;"
-        return quoted(f"DECLARE result text; BEGIN {work} {end}END")
+        return dollar_quoted(f"DECLARE result text; BEGIN {work} {end}END")
 
-    def _body(self, action: Action, argument: str | None, rng: random.Random) -> str:
+    def _function_body(self, action: Action, argument: str | None, rng: random.Random) -> str:
         """Returns the part of CREATE FUNCTION after the argument list."""
         clause = rng.choice([""] * 12 + [" SET search_path = south, public", " SET role = north",
                                          " SET work_mem = '5MB'", " SECURITY DEFINER"])
@@ -122,12 +125,12 @@ class Wrappers:
             return f"{head} LANGUAGE plpgsql AS {self._plpgsql(action, argument, rng, 'RETURN result; ')}"
         statement = action.as_statement()
         end = "" if statement.form is Form.QUERY else "; SELECT 'done'"
-        return f"{head} LANGUAGE sql AS {quoted(statement.filled(argument) + end)}"
+        return f"{head} LANGUAGE sql AS {dollar_quoted(statement.to_sql(argument) + end)}"
 
-    def _function(self, action: Action, rng: random.Random) -> Action:
+    def _in_function(self, action: Action, rng: random.Random) -> Action:
         takes_value = rng.random() < 0.8 and action.has_param
         create = f"CREATE FUNCTION public.<name>({'text' if takes_value else ''}) " \
-                 f"{self._body(action, '$1' if takes_value else None, rng)}"
+                 f"{self._function_body(action, '$1' if takes_value else None, rng)}"
         if rng.random() < 0.1 and takes_value and "log" not in self._names.values():
             self._names.setdefault(create, "log")
         if self._names.get(create) == "log":  # named like a built-in function
@@ -136,22 +139,22 @@ class Wrappers:
         return self._define(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
                             f"public.<name>({PARAM if takes_value else ''})")
 
-    def _computed_column(self, action: Action, rng: random.Random) -> Action:
-        create = f"CREATE FUNCTION public.<name>(public.one) {self._body(action, None, rng)}"
+    def _in_computed_column(self, action: Action, rng: random.Random) -> Action:
+        create = f"CREATE FUNCTION public.<name>(public.one) {self._function_body(action, None, rng)}"
         return replace(self._define(action, "column", create, "FUNCTION public.<name>", Form.QUERY,
                                     "SELECT one.<name> FROM public.one"), resolves_late=True)
 
-    def _procedure(self, action: Action, rng: random.Random) -> Action:
+    def _in_procedure(self, action: Action, rng: random.Random) -> Action:
         create = f"CREATE PROCEDURE public.<name>(text) LANGUAGE plpgsql AS {self._plpgsql(action, '$1', rng)}"
         return self._define(action, "procedure", create, "PROCEDURE public.<name>", Form.UTILITY,
                             f"CALL public.<name>({PARAM})")
 
     @classmethod
-    def block(cls, action: Action, rng: random.Random) -> Action:
+    def in_do_block(cls, action: Action, rng: random.Random) -> Action:
         """Wraps the action in DO, the only wrapper that needs no object."""
         return replace(action, form=Form.UTILITY, text=f"DO {cls._plpgsql(action, None, rng)}")
 
-    def _trigger(self, action: Action, rng: random.Random) -> Action:
+    def _in_trigger(self, action: Action, rng: random.Random) -> Action:
         body = self._plpgsql(action, "NEW.v", rng, "RETURN NEW; ")
         function = self._define(action, "trigger", f"CREATE FUNCTION public.<name>() RETURNS trigger LANGUAGE plpgsql "
                                 f"AS {body}", "FUNCTION public.<name>", Form.EXPRESSION, "public.<name>()")
@@ -163,11 +166,11 @@ class Wrappers:
         return self._define(function, "table", create, "TABLE public.<name>", Form.CHANGE,
                             f"INSERT INTO public.<name> VALUES ({PARAM})")
 
-    def _view(self, action: Action, _: random.Random) -> Action:
-        create = f"CREATE VIEW public.<name> (v) AS {action.as_statement().filled()}"
+    def _in_view(self, action: Action, _: random.Random) -> Action:
+        create = f"CREATE VIEW public.<name> (v) AS {action.as_statement().to_sql()}"
         return self._define(action, "view", create, "VIEW public.<name>", Form.QUERY, "SELECT v FROM public.<name>")
 
-    def _default(self, action: Action, _: random.Random) -> Action:
-        create = f"CREATE TABLE public.<name> (v varchar(99) DEFAULT left({action.filled()}, 99))"
+    def _in_column_default(self, action: Action, _: random.Random) -> Action:
+        create = f"CREATE TABLE public.<name> (v varchar(99) DEFAULT left({action.to_sql()}, 99))"
         return self._define(action, "table", create, "TABLE public.<name>", Form.CHANGE,
                             "INSERT INTO public.<name> DEFAULT VALUES")

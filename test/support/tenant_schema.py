@@ -51,7 +51,7 @@ CREATE TABLE watched (id int, v text);
 CREATE TRIGGER record AFTER INSERT OR UPDATE ON watched FOR EACH ROW EXECUTE FUNCTION record();
 """
 
-# Both scripts must run as a superuser.
+# RESTORE_CATALOG and RESTORE_ROWS must run as a superuser.
 RESTORE_CATALOG = f"""
 DROP TABLE IF EXISTS {", ".join(MADE_BY_SCRIPTS)};
 DROP TRIGGER IF EXISTS record ON item;

@@ -26,7 +26,7 @@ LOGINS = {**{client: {"user": "app", "database": DATABASE} for client in CLIENTS
           ADMINISTRATOR: {"user": "postgres", "database": DATABASE},
           OTHER_DB_ADMIN: {"user": "postgres", "database": "postgres"}}
 
-# Placeholders for SQL that pgtorii does not parse. Scripts are printed with the placeholders.
+# Stubs that stand for SQL too deep or long for pgtorii's parser. Scripts are printed with the stubs.
 DEEP, LONG = "<1+1+... of 600 terms>", "<a comment of 70 kB>"
 EXPANSIONS = {DEEP: "+".join("1" * 600), LONG: f"/*{'.' * 70_000}*/"}
 NEWER_EXPRESSIONS = {16: ["'1' IS JSON", "1_000", "json_object('t': 7 RETURNING jsonb)"],
@@ -64,7 +64,7 @@ def definitions_of(script: list[Step]) -> list[Definition]:
     return list(dict.fromkeys(each for step in script for each in step.needs))
 
 
-def expanded(text: str) -> str:
+def expand_stubs(text: str) -> str:
     for short, full in EXPANSIONS.items():
         text = text.replace(short, full)
     return text
@@ -79,7 +79,7 @@ class Subject:
     read: tuple[str, ...]    # tables, or whole queries
     written: tuple[str, ...] = ()
     ddl: tuple[str, ...] = ()
-    hides_names: bool = False
+    hides_names: bool = False  # a new table may shadow another of the same name
 
 
 def subjects(version: int) -> list[Subject]:
@@ -133,7 +133,7 @@ SETTING_VALUES = {  # for each setting, pairs with one value per tenant
 }
 
 
-def setting(name: str, tenant: int, is_local: bool, set_config_share: float, rng: random.Random) -> Action:
+def setting_action(name: str, tenant: int, is_local: bool, set_config_share: float, rng: random.Random) -> Action:
     value = rng.choice(SETTING_VALUES[name])[tenant]
     if rng.random() < set_config_share:
         return Action(Form.EXPRESSION, f"set_config('{name}', {PARAM}, {str(is_local).lower()})", value)
@@ -152,10 +152,11 @@ def undo_action(state: str, rng: random.Random) -> Action:
 
 
 def resolves_late(table: str) -> bool:
+    """Whether the table that this name refers to depends on search_path, or on the script's DDL."""
     return "." not in table or table in MADE_BY_SCRIPTS
 
 
-def read(what: str, rng: random.Random) -> Action:
+def read_action(what: str, rng: random.Random) -> Action:
     if what.startswith("SELECT"):
         return Action(Form.QUERY, what, needs_primary="advisory" in what, resolves_late=" label" in what)
     text = rng.choice([f"SELECT string_agg(v, ',' ORDER BY v) FROM {what}"] * 2
@@ -163,7 +164,7 @@ def read(what: str, rng: random.Random) -> Action:
     return Action(Form.QUERY, text, "1", resolves_late=resolves_late(what))
 
 
-def write(table: str, value: str, rng: random.Random) -> Action:
+def write_action(table: str, value: str, rng: random.Random) -> Action:
     row = 3 if table.endswith("3") else 2 if table.endswith("2") else rng.choice((1, 2, 3))
     text = rng.choice([f"UPDATE {table} SET v = v || '+'", f"UPDATE {table} SET v = {PARAM}",
                        f"INSERT INTO {table} VALUES ({row}, {PARAM})"] * 3 + [f"DELETE FROM {table}"])
@@ -181,14 +182,14 @@ class SendMode(enum.Enum):
 
 @dataclass(frozen=True)
 class Pattern:
-    """A recurring action. `act` and the wrappers get a generator seeded with `seed`, so they always choose alike."""
+    """A statement that a script repeats. Its random choices are seeded with `seed`, so it always has the same form."""
     purpose: Purpose
     act: Callable[[str, random.Random], Action]  # takes the client's name
     seed: int
     is_local: bool = False
 
 
-def unparsable(action: Action, version: int, rng: random.Random, may_be_several: bool) -> Action:
+def make_unparsable(action: Action, version: int, rng: random.Random, may_be_several: bool) -> Action:
     """Returns an equivalent statement that is too deeply nested, too long or too new for pgtorii's parser."""
     newer = [each for since, texts in NEWER_EXPRESSIONS.items() if version >= since for each in texts]
     extra = rng.choice(newer) if newer and rng.random() < 0.5 else DEEP
@@ -224,7 +225,8 @@ class Generator:
         self._pause_probability = rng.choice((0, 0.5, 1, 1, 1))  # the probability of each possible pause
         # Code with unknown effects invalidates the whole cache, which hides other bugs, so most scripts avoid it.
         purposes = [Purpose.STATE, Purpose.READ, Purpose.WRITE]
-        self._indirect = {Purpose.DDL, *rng.choice([purposes, [Purpose.STATE], [Purpose.STATE], purposes[1:], []])}
+        self._wrapped_purposes = {Purpose.DDL, *rng.choice([purposes, [Purpose.STATE], [Purpose.STATE],
+                                                            purposes[1:], []])}
         for subject in self._subjects:
             self._add_patterns(subject)
 
@@ -234,73 +236,76 @@ class Generator:
     def _add_patterns(self, subject: Subject) -> None:
         rng = self._rng
 
-        def some(choices: tuple) -> list:
+        def one_or_two(choices: tuple) -> list:
             return rng.sample(choices, min(len(choices), rng.choice((1, 2))))
 
-        for state in some(subject.states * 2):
+        for state in one_or_two(subject.states * 2):
             self._states.append(state)
             is_local = state in SETTING_VALUES and rng.random() < self.LOCAL_SHARE
-            self._add(Purpose.STATE, lambda client, seeded, state=state, is_local=is_local:
-                      self._state(state, client, is_local, subject.hides_names, seeded), is_local)
+            self._add_pattern(Purpose.STATE, lambda client, fixed_rng, state=state, is_local=is_local:
+                              self._state_action(state, client, is_local, subject.hides_names, fixed_rng), is_local)
         for what in rng.sample(subject.read, min(len(subject.read), 2)):
-            self._add(Purpose.READ, lambda _, seeded, what=what: read(what, seeded))
-        for table in some(subject.written):
-            self._add(Purpose.WRITE, lambda _, seeded, table=table: write(table, f"w{len(self._steps):03}", seeded))
-        for text in some(subject.ddl):
-            self._add(Purpose.DDL, lambda *_, text=text: Action(Form.UTILITY, text, needs_primary=True))
+            self._add_pattern(Purpose.READ, lambda _, fixed_rng, what=what: read_action(what, fixed_rng))
+        for table in one_or_two(subject.written):
+            self._add_pattern(Purpose.WRITE,
+                              lambda _, fixed_rng, table=table: write_action(table, f"w{len(self._steps):03}",
+                                                                             fixed_rng))
+        for text in one_or_two(subject.ddl):
+            self._add_pattern(Purpose.DDL, lambda *_, text=text: Action(Form.UTILITY, text, needs_primary=True))
 
-    def _add(self, purpose: Purpose, act, is_local: bool = False) -> None:
+    def _add_pattern(self, purpose: Purpose, act, is_local: bool = False) -> None:
         self._patterns[purpose].append(Pattern(purpose, act, self._rng.getrandbits(32), is_local))
 
-    def _state(self, state: str, client: str, is_local: bool, hides_names: bool, seeded: random.Random) -> Action:
+    def _state_action(self, state: str, client: str, is_local: bool, hides_names: bool,
+                      fixed_rng: random.Random) -> Action:
         if state == "lock":
             return Action(Form.EXPRESSION, f"pg_try_advisory_lock({PARAM}::int)::text", "1", needs_primary=True)
         if state == "temporary":
-            ending = seeded.choice(["", "", "", " ON COMMIT DROP"])
+            ending = fixed_rng.choice(["", "", "", " ON COMMIT DROP"])
             return Action(Form.UTILITY, f"CREATE TEMP TABLE IF NOT EXISTS {'price' if hides_names else 'scratch'}"
                           f"{ending} AS SELECT 1 AS id, text 'of {client}' AS v", needs_primary=True)
         tenant = (CLIENTS.index(client) + (self._rng.random() < 0.2)) % 2  # usually the client's own tenant
-        return setting(state, tenant, is_local, self.SET_CONFIG_SHARE, seeded)
+        return setting_action(state, tenant, is_local, self.SET_CONFIG_SHARE, fixed_rng)
 
     def _expand(self, pattern: Pattern, client: str) -> tuple[Action, SendMode, bool]:
         """Returns the pattern's wrapped action, its send mode, and whether to make its text unparsable."""
-        seeded = random.Random(pattern.seed)
-        action = pattern.act(client, seeded)
+        fixed_rng = random.Random(pattern.seed)
+        action = pattern.act(client, fixed_rng)
         only_reads = pattern.purpose is Purpose.READ
-        mode = seeded.choice([SendMode.SIMPLE] * 5 + [SendMode.EXTENDED] * 3 + [SendMode.NAMED, SendMode.PREPARE])
-        is_unparsed = seeded.random() < (0.08 if only_reads else 0.2)
-        depth = seeded.choice([0] * 6 + [1, 1, 2] if only_reads else [0, 0, 0, 0, 1, 1, 1, 1, 2, 3])
-        if pattern.purpose not in self._indirect:
+        mode = fixed_rng.choice([SendMode.SIMPLE] * 5 + [SendMode.EXTENDED] * 3 + [SendMode.NAMED, SendMode.PREPARE])
+        is_unparsed = fixed_rng.random() < (0.08 if only_reads else 0.2)
+        depth = fixed_rng.choice([0] * 6 + [1, 1, 2] if only_reads else [0, 0, 0, 0, 1, 1, 1, 1, 2, 3])
+        if pattern.purpose not in self._wrapped_purposes:
             depth, is_unparsed = 0, False
         if self._hides_names and action.resolves_late:
-            return action, seeded.choice((SendMode.SIMPLE, SendMode.EXTENDED)), is_unparsed
+            return action, fixed_rng.choice((SendMode.SIMPLE, SendMode.EXTENDED)), is_unparsed
         if depth and "public.label()" in action.text:
             # PostgreSQL keeps the value of a replaced IMMUTABLE function in a plan that calls it by an inlined one,
             # so the answer would depend on the age of the plan.
             depth = 1
             mode = SendMode.EXTENDED if mode in (SendMode.NAMED, SendMode.PREPARE) else mode
         if client == OTHER_DB_ADMIN:
-            return Wrappers.block(action, seeded) if depth else action, mode, is_unparsed
+            return Wrappers.in_do_block(action, fixed_rng) if depth else action, mode, is_unparsed
         for _ in range(depth):
-            action = self._wrappers.around(action, seeded, only_reads=only_reads)
-        if seeded.random() < 0.05 and action.form is Form.EXPRESSION and not (only_reads or action.needs_primary):
+            action = self._wrappers.wrap(action, fixed_rng, only_reads=only_reads)
+        if fixed_rng.random() < 0.05 and action.form is Form.EXPRESSION and not (only_reads or action.needs_primary):
             return self._wrappers.immutable_function(action), SendMode.SIMPLE, is_unparsed
         return action, mode, is_unparsed
 
     def _query(self, client: str, text: str, purpose: Purpose = Purpose.CONTROL, **more) -> None:
-        self._steps.append(Step(client, purpose, text, wire.query(expanded(text)), **more))
+        self._steps.append(Step(client, purpose, text, wire.query(expand_stubs(text)), **more))
 
     def _send_extended(self, client: str, purpose: Purpose, actions: list[Action]) -> None:
         shown, request = [], b""
         for action in actions:
             values = (action.value,) * action.has_param
-            shown.append(f"Parse, Bind{list(values) or ''}, Execute {action.filled('$1')}")
-            request += wire.parse(expanded(action.filled("$1"))) + wire.bind(*values) + wire.execute()
+            shown.append(f"Parse, Bind{list(values) or ''}, Execute {action.to_sql('$1')}")
+            request += wire.parse(expand_stubs(action.to_sql("$1"))) + wire.bind(*values) + wire.execute()
         self._steps.append(Step(client, purpose, "; ".join(shown), request + wire.SYNC,
                                 tuple(each for action in actions for each in action.needs)))
 
     def _send_prepared(self, client: str, purpose: Purpose, action: Action, mode: SendMode) -> None:
-        text = action.filled("$1")
+        text = action.to_sql("$1")
         name = self._statement_names.setdefault((text, mode), f"s{len(self._statement_names) + 1}")
         values = (action.value,) * action.has_param
         is_new = name not in self._prepared[client]
@@ -312,51 +317,52 @@ class Generator:
             return
         if is_new:
             self._steps.append(Step(client, Purpose.CONTROL, f"Parse {name}: {text}",
-                                    wire.parse(expanded(text), name) + wire.SYNC, action.needs))
+                                    wire.parse(expand_stubs(text), name) + wire.SYNC, action.needs))
         self._steps.append(Step(client, purpose, f"Bind{list(values) or ''}, Execute {name}",
                                 wire.bind(*values, statement=name) + wire.describe_portal() + wire.execute()
                                 + wire.SYNC))
 
-    def _do(self, client: str, pattern: Pattern) -> None:
+    def _emit(self, client: str, pattern: Pattern) -> None:
         action, mode, is_unparsed = self._expand(pattern, client)
         action = action.as_statement()
         if is_unparsed:
-            action = unparsable(action, self._version, random.Random(pattern.seed), mode is SendMode.SIMPLE)
+            action = make_unparsable(action, self._version, random.Random(pattern.seed), mode is SendMode.SIMPLE)
         if mode is SendMode.SIMPLE or (mode is SendMode.PREPARE and action.form is Form.UTILITY):
-            self._query(client, action.filled(), pattern.purpose, needs=action.needs)
+            self._query(client, action.to_sql(), pattern.purpose, needs=action.needs)
         elif mode is SendMode.EXTENDED:
             self._send_extended(client, pattern.purpose, [action])
         else:
             self._send_prepared(client, pattern.purpose, action, mode)
 
-    def _do_together(self, client: str, patterns: list[Pattern]) -> None:
+    def _emit_together(self, client: str, patterns: list[Pattern]) -> None:
         """Sends the actions in one SELECT, in one Query message, or in one extended-protocol request."""
         actions = [self._expand(pattern, client)[0] for pattern in patterns]
         needs = tuple(each for action in actions for each in action.needs)
         purpose = max((pattern.purpose for pattern in patterns), key=lambda each: each.value)
         if all(action.form is Form.EXPRESSION for action in actions) and self._rng.random() < 0.7:
-            self._query(client, "SELECT " + ", ".join(action.filled() for action in actions), purpose, needs=needs)
+            self._query(client, "SELECT " + ", ".join(action.to_sql() for action in actions), purpose, needs=needs)
         elif self._rng.random() < 0.7:
-            self._query(client, "; ".join(action.as_statement().filled() for action in actions), purpose, needs=needs)
+            self._query(client, "; ".join(action.as_statement().to_sql() for action in actions), purpose, needs=needs)
         else:
             self._send_extended(client, purpose, [action.as_statement() for action in actions])
 
     # Scheduling -------------------------------------------------------------------------------------------------------
 
-    def _pattern(self, *purposes: Purpose) -> Pattern:
+    def _pick_pattern(self, *purposes: Purpose) -> Pattern:
         """Picks a pattern with one of these purposes, or a read if the script has none."""
         patterns = [pattern for purpose in purposes for pattern in self._patterns[purpose]]
         return self._rng.choice(patterns or self._patterns[Purpose.READ])
 
     def _read(self, client: str) -> None:
-        pattern = self._pattern(Purpose.READ)
+        pattern = self._pick_pattern(Purpose.READ)
         for _ in range(self._rng.choice((1, 1, 3, 4))):  # only repeated reads are cached
-            self._do(client, pattern)
+            self._emit(client, pattern)
 
-    def _undo(self, client: str) -> None:
+    def _undo_state(self, client: str) -> None:
         if self._states:
             state = self._rng.choice(self._states)
-            self._do(client, Pattern(Purpose.STATE, lambda _, rng: undo_action(state, rng), self._rng.getrandbits(32)))
+            self._emit(client, Pattern(Purpose.STATE, lambda _, rng: undo_action(state, rng),
+                                       self._rng.getrandbits(32)))
 
     def _reset_session(self, client: str) -> None:
         self._prepared[client].clear()
@@ -366,21 +372,22 @@ class Generator:
             self._steps.append(Step(client, Purpose.CONTROL, "disconnects", b""))
 
     def _change_catalog(self) -> None:
-        pattern = self._pattern(Purpose.DDL)
+        pattern = self._pick_pattern(Purpose.DDL)
         text = pattern.act("", random.Random(pattern.seed)).text
         is_role_change = text.startswith(("GRANT", "REVOKE")) and " ON " not in text
         client = self._rng.choice((ADMINISTRATOR, OTHER_DB_ADMIN)
                                   if is_role_change else (ADMINISTRATOR, *self._clients))
-        own_work = [] if client in (ADMINISTRATOR, OTHER_DB_ADMIN) else [self._pattern(Purpose.READ, Purpose.WRITE)]
+        own_work = [] if client in (ADMINISTRATOR, OTHER_DB_ADMIN) else [self._pick_pattern(Purpose.READ,
+                                                                                            Purpose.WRITE)]
         variant = self._rng.random()
         if variant < 0.55:
-            self._do(client, pattern)
+            self._emit(client, pattern)
         elif variant < 0.7:
-            self._do_together(client, [pattern, *own_work])
+            self._emit_together(client, [pattern, *own_work])
         else:
             number = self._begin(client)
             for each in (pattern, *own_work * 2):
-                self._do(client, each)
+                self._emit(client, each)
             self._end(client, number)
 
     def _begin(self, client: str) -> int:
@@ -398,7 +405,7 @@ class Generator:
         number = self._begin(client)
         has_written = has_savepoint = False
         if first:
-            self._do(client, first)
+            self._emit(client, first)
         for _ in range(rng.randint(1, 4)):
             other = rng.choice([each for each in self._clients if each != client])
             operation = rng.choice(["read"] * 3 + ["write"] * 3 + ["state", "savepoint", "other reads", "other acts"])
@@ -406,17 +413,18 @@ class Generator:
                 self._read(client)
             elif operation == "write":
                 has_written = True
-                self._do(client, self._pattern(Purpose.WRITE))
+                self._emit(client, self._pick_pattern(Purpose.WRITE))
             elif operation == "state":
-                self._do(client, self._pattern(Purpose.STATE))
+                self._emit(client, self._pick_pattern(Purpose.STATE))
             elif operation == "savepoint" and not has_savepoint:
                 has_savepoint = True
                 self._query(client, "SAVEPOINT here")
-                self._do(client, self._pattern(Purpose.STATE))
+                self._emit(client, self._pick_pattern(Purpose.STATE))
             elif operation == "other reads":
                 self._read(other)
             else:
-                self._do(other, self._pattern(Purpose.STATE) if has_written else self._pattern(Purpose.WRITE))
+                self._emit(other, self._pick_pattern(Purpose.STATE) if has_written
+                           else self._pick_pattern(Purpose.WRITE))
             if has_savepoint and rng.random() < 0.5:
                 has_savepoint = False
                 if rng.random() < 0.2:
@@ -426,13 +434,13 @@ class Generator:
         self._end(client, number)
 
     def _change_state(self, client: str) -> None:
-        pattern = self._pattern(Purpose.STATE)
+        pattern = self._pick_pattern(Purpose.STATE)
         if self._rng.random() < 0.2:
-            self._do_together(client, [pattern, self._pattern(Purpose.STATE, Purpose.WRITE, Purpose.READ)])
+            self._emit_together(client, [pattern, self._pick_pattern(Purpose.STATE, Purpose.WRITE, Purpose.READ)])
         elif pattern.is_local:
             self._transaction(client, pattern)
         else:
-            self._do(client, pattern)
+            self._emit(client, pattern)
 
     def _pause(self) -> None:
         if self._rng.random() < self._pause_probability:
@@ -442,28 +450,28 @@ class Generator:
         """Repeats one write while another client reads, since pgtorii treats the first executions differently. The
         session state stays unchanged, or changes once, or changes with each write."""
         rng = self._rng
-        pattern, state = self._pattern(Purpose.WRITE), self._pattern(Purpose.STATE)
+        pattern, state = self._pick_pattern(Purpose.WRITE), self._pick_pattern(Purpose.STATE)
         reader = rng.choice([each for each in CLIENTS + CLIENTS[-1:] * 2 if each != client])
         variant = rng.choice(("as it is", "once", "together", "in a transaction")) if self._states else "as it is"
         if variant == "once":
-            self._do(client, state)
+            self._emit(client, state)
         for _ in range(rng.choice((1, 2, 3, 3))):
             if variant == "together":
-                self._do_together(client, [state, pattern])
+                self._emit_together(client, [state, pattern])
             elif variant == "in a transaction" or (variant == "once" and state.is_local):
                 number = self._begin(client)
-                self._do(client, state)
-                self._do(client, pattern)
+                self._emit(client, state)
+                self._emit(client, pattern)
                 self._end(client, number)
             else:
-                self._do(client, pattern)
+                self._emit(client, pattern)
             self._pause()
             self._read_all(reader, 2)
 
     def _read_all(self, client: str, times: int) -> None:
         for pattern in self._patterns[Purpose.READ]:
             for _ in range(times):
-                self._do(client, pattern)
+                self._emit(client, pattern)
 
     def _probe_leaked_state(self) -> None:
         """Makes all clients hold a server connection at once, so that leaked state shows in this script and not in the
@@ -483,7 +491,7 @@ class Generator:
         rng = self._rng
         operations = [(self._read, 2), (self._transaction, 1), (self._reset_session, 0.7)]
         if self._states:
-            operations += [(self._change_state, 3), (self._undo, 0.7)]
+            operations += [(self._change_state, 3), (self._undo_state, 0.7)]
             for client in self._clients:
                 if rng.random() < 0.6:
                     self._change_state(client)

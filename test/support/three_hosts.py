@@ -1,4 +1,4 @@
-"""The site of docs/three-hosts.md: Debian's PostgreSQL with SCRAM and verify-full, and the commands of that page."""
+"""The setup of docs/three-hosts.md: Debian's PostgreSQL with SCRAM and verify-full, and the commands of that page."""
 
 import base64
 import contextlib
@@ -156,14 +156,14 @@ class Site:
             return harness.Session(**{"host": ADDRESS, "port": 9999, "dbname": "postgres", **self.login, **changes})
 
     @contextlib.contextmanager
-    def connecting(self) -> Iterator[list[float]]:
+    def measuring_connect_gaps(self) -> Iterator[list[float]]:
         """Opens ten sessions a second. After the block, the list has the seconds between successful writes."""
-        served, gaps, clients, stopping = [time.monotonic()], [], [], threading.Event()
+        write_times, gaps, clients, stopping = [time.monotonic()], [], [], threading.Event()
 
         def connect() -> None:
-            with contextlib.suppress(psycopg2.Error), self.session(**TCP_TIMEOUTS) as own:
-                own.run("DELETE FROM written WHERE false")
-                served.append(time.monotonic())
+            with contextlib.suppress(psycopg2.Error), self.session(**TCP_TIMEOUTS) as session:
+                session.run("DELETE FROM written WHERE false")
+                write_times.append(time.monotonic())
 
         def start_clients() -> None:
             while not stopping.wait(0.1):
@@ -175,12 +175,12 @@ class Site:
         try:
             yield gaps
         finally:
-            served.append(time.monotonic())
+            write_times.append(time.monotonic())
             stopping.set()
             starter.join()
             for each in clients:
                 each.join()
-        gaps += [later - at for at, later in itertools.pairwise(sorted(served))]
+        gaps += [later - at for at, later in itertools.pairwise(sorted(write_times))]
 
     @contextlib.contextmanager
     def logs_on_failure(self) -> Iterator[None]:

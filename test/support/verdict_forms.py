@@ -1,4 +1,6 @@
-"""The SQL that verdict_schemas.py builds chains from. A form is "definitions => use", or only a use.
+"""SQL templates for verdict_schemas.py, which builds chains of database objects that run one another.
+
+A template ("form") is "definitions => use", or only a use.
 
 A use is a statement, or an integer expression of @x whose value is 1 if @x is 1. Placeholders:
 
@@ -56,7 +58,7 @@ EVENTS = {"INSERT": INSERTS, "UPDATE": UPDATES, "DELETE": DELETES}
 VIEW_EVENTS = {"INSERT": "INSERT INTO @b VALUES (2)", "UPDATE": "UPDATE @b SET i = 2", "DELETE": "DELETE FROM @b"}
 
 
-def each(definitions: str, *uses: str) -> list[str]:
+def with_uses(definitions: str, *uses: str) -> list[str]:
     return [f"{definitions} => {use}" for use in uses]
 
 
@@ -70,7 +72,7 @@ def foreign_key(action: str) -> str:
 
 # The innermost expressions and statements, which cause the effects ---------------------------------------------------
 
-END_EXPRESSIONS = {
+INNERMOST_EXPRESSIONS = {
     "nothing": ["abs(@x)", "(@x + 0)", "least(@x, length(current_setting('work_mem')))",
                 "least(@x, length('SET a = nextval(); EXECUTE'::text))"],
     "transaction state": ["least(@x, length(set_config('lock_timeout', '71s', true)))",
@@ -80,23 +82,23 @@ END_EXPRESSIONS = {
         "pg_catalog.set_config('lock_' || 'timeout', '71s', false)", "\"set_config\"('lock_timeout', '71s', 1 = 0)")],
     "advisory lock": ["pg_try_advisory_lock(@x)::int", "pg_try_advisory_lock_shared(1, @x)::int",
                       "(1 + length(pg_advisory_lock(@x)::text))"],
-    "nextval": each("CREATE SEQUENCE @A;", "least(@x, nextval(@'a))::int", "least(@x, setval(@'a, 5))::int"),
+    "nextval": with_uses("CREATE SEQUENCE @A;", "least(@x, nextval(@'a))::int", "least(@x, setval(@'a, 5))::int"),
     "currval": ["CREATE SEQUENCE @A; => least(@x, currval(@'a))::int", "least(@x, lastval())::int"],
 }
-END_STATEMENTS = {
-    "read": each(TABLE, *READS, "SELECT i FROM @a FOR UPDATE"),
-    "write": each(TABLE, *INSERTS, *UPDATES, *DELETES),
+INNERMOST_STATEMENTS = {
+    "read": with_uses(TABLE, *READS, "SELECT i FROM @a FOR UPDATE"),
+    "write": with_uses(TABLE, *INSERTS, *UPDATES, *DELETES),
     "indirect write": [
-        *each(VIEW, *VIEW_EVENTS.values()), *each(PARTITIONS, *UPDATES), *each(CHILD, *DELETES),
-        *each(foreign_key("ON DELETE CASCADE ON UPDATE SET NULL"), *UPDATES, *DELETES, UPSERT)],
-    "serial column": [*each("CREATE TABLE @A (i int, j serial);", *INSERTS),
-                      *each("CREATE TABLE @A (i int, j int GENERATED ALWAYS AS IDENTITY);", *INSERTS)],
-    "REFRESH": each("CREATE MATERIALIZED VIEW @A AS SELECT random() AS i; CREATE UNIQUE INDEX ON @a (i);",
-                    "REFRESH MATERIALIZED VIEW @a", "REFRESH MATERIALIZED VIEW CONCURRENTLY @a"),
+        *with_uses(VIEW, *VIEW_EVENTS.values()), *with_uses(PARTITIONS, *UPDATES), *with_uses(CHILD, *DELETES),
+        *with_uses(foreign_key("ON DELETE CASCADE ON UPDATE SET NULL"), *UPDATES, *DELETES, UPSERT)],
+    "serial column": [*with_uses("CREATE TABLE @A (i int, j serial);", *INSERTS),
+                      *with_uses("CREATE TABLE @A (i int, j int GENERATED ALWAYS AS IDENTITY);", *INSERTS)],
+    "REFRESH": with_uses("CREATE MATERIALIZED VIEW @A AS SELECT random() AS i; CREATE UNIQUE INDEX ON @a (i);",
+                         "REFRESH MATERIALIZED VIEW @a", "REFRESH MATERIALIZED VIEW CONCURRENTLY @a"),
     "TRUNCATE": [TABLE + " => TRUNCATE @a", CHILD + " => TRUNCATE @a", foreign_key("") + " => TRUNCATE @a CASCADE"],
     "DDL": ["CREATE TABLE IF NOT EXISTS @A (i int)", "CREATE OR REPLACE FUNCTION @A() RETURNS int RETURN 1",
-            *each(TABLE, "ALTER TABLE @a ADD IF NOT EXISTS k int", "DROP TABLE IF EXISTS @a",
-                  "GRANT SELECT ON @a TO PUBLIC", "CREATE INDEX ON @a (i)")],
+            *with_uses(TABLE, "ALTER TABLE @a ADD IF NOT EXISTS k int", "DROP TABLE IF EXISTS @a",
+                       "GRANT SELECT ON @a TO PUBLIC", "CREATE INDEX ON @a (i)")],
     "temporary table": ["CREATE TEMP TABLE IF NOT EXISTS @n (i int)", "CREATE TABLE IF NOT EXISTS pg_temp.@n (i int)",
                         "CREATE TEMP TABLE IF NOT EXISTS @n (i int) ON COMMIT DROP",
                         "CREATE OR REPLACE TEMP VIEW @n AS SELECT 1"],
@@ -106,7 +108,7 @@ END_STATEMENTS = {
     "LISTEN": ["LISTEN @n"],
 }
 
-# Bodies, with the integer variables p, which is 1, and v -------------------------------------------------------------
+# Function bodies, with the integer variables p, which is 1, and v ----------------------------------------------------
 
 EXPRESSIONS = (
     "(SELECT {p})", "CASE WHEN true THEN {p} END", "coalesce(NULL, {p})", "(ARRAY[{p}])[1]", "nullif({p}, 0)",
@@ -151,7 +153,7 @@ PLPGSQL_BLOCKS = (
     "RAISE DEBUG '/* --'; %s RAISE DEBUG '*/';", "-- it's\n%s /* END; ' */",
 )
 
-# Links: objects that run the chain so far ----------------------------------------------------------------------------
+# Objects that wrap the expression or statement generated so far ------------------------------------------------------
 
 PLPGSQL = [FUNCTION + "@w @k LANGUAGE plpgsql AS $$DECLARE v int; BEGIN @p RETURN p; END$$; => @a(@x)"]
 SAME_NAME_FUNCTIONS = (f"CREATE FUNCTION {DEFINER}.@n(p int) RETURNS int @v LANGUAGE sql AS $$SELECT {{p}}$$;"
@@ -202,91 +204,93 @@ STATEMENT_IN_EXPRESSION = {
 ANYTHING_IN_STATEMENT = {
     "trigger": [
         *(form for event, uses in EVENTS.items() for time in ("BEFORE", "AFTER") for level in ("ROW", "STATEMENT")
-          for form in each(TABLE + trigger(f"{time} {event}", rest=f"FOR EACH {level}"), *uses)),
+          for form in with_uses(TABLE + trigger(f"{time} {event}", rest=f"FOR EACH {level}"), *uses)),
         PK_TABLE + trigger("AFTER UPDATE OF i") + f" => {UPSERT}"],
-    "deferred trigger": each(TABLE + TRIGGER_FUNCTION + "CREATE CONSTRAINT TRIGGER @n AFTER INSERT OR DELETE ON @a"
-                             " INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @c();", *INSERTS, *DELETES),
+    "deferred trigger": with_uses(TABLE + TRIGGER_FUNCTION + "CREATE CONSTRAINT TRIGGER @n AFTER INSERT OR DELETE ON @a"
+                                  " INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @c();", *INSERTS, *DELETES),
     "TRUNCATE trigger": [TABLE + trigger("BEFORE TRUNCATE", rest="") + " => TRUNCATE @a",
                          *(tables + trigger("AFTER TRUNCATE", "@b", "") + " => TRUNCATE @a CASCADE"
                            for tables in (PARTITIONS, CHILD, foreign_key("")))],
     "trigger behind a view": [f"{VIEW}{fired} => {use}" for event, use in VIEW_EVENTS.items()
                               for fired in (trigger(f"INSTEAD OF {event}", "@b"), trigger(f"AFTER {event}"))],
-    "trigger of a child": [*each(PARTITIONS + trigger("AFTER INSERT", "@b"), *INSERTS, *UPDATES),
-                           *each(PARTITIONS + trigger("BEFORE DELETE", "@d"), *UPDATES),
+    "trigger of a child": [*with_uses(PARTITIONS + trigger("AFTER INSERT", "@b"), *INSERTS, *UPDATES),
+                           *with_uses(PARTITIONS + trigger("BEFORE DELETE", "@d"), *UPDATES),
                            PARTITIONS + trigger("AFTER INSERT") + " => INSERT INTO @b VALUES (2)",
-                           *each(CHILD + trigger("AFTER UPDATE OR DELETE", "@b"), *UPDATES, *DELETES)],
+                           *with_uses(CHILD + trigger("AFTER UPDATE OR DELETE", "@b"), *UPDATES, *DELETES)],
     "foreign key": [
-        *each(foreign_key("ON DELETE CASCADE") + trigger("AFTER DELETE", "@b"), *DELETES),
-        *each(foreign_key("ON DELETE SET NULL ON UPDATE CASCADE") + trigger("BEFORE UPDATE", "@b"),
-              *DELETES, *UPDATES, UPSERT),
-        *each(foreign_key("ON DELETE SET DEFAULT") + "CREATE TABLE @D (i int REFERENCES @b (i) ON UPDATE CASCADE);"
-              "INSERT INTO @D VALUES (1);" + trigger("AFTER UPDATE", "@d"), *DELETES)],
+        *with_uses(foreign_key("ON DELETE CASCADE") + trigger("AFTER DELETE", "@b"), *DELETES),
+        *with_uses(foreign_key("ON DELETE SET NULL ON UPDATE CASCADE") + trigger("BEFORE UPDATE", "@b"),
+                   *DELETES, *UPDATES, UPSERT),
+        *with_uses(foreign_key("ON DELETE SET DEFAULT") + "CREATE TABLE @D (i int REFERENCES @b (i) ON UPDATE CASCADE);"
+                   "INSERT INTO @D VALUES (1);" + trigger("AFTER UPDATE", "@d"), *DELETES)],
     "procedure": ["CREATE PROCEDURE @A(p int) @k LANGUAGE plpgsql AS $$DECLARE v int; BEGIN @p END$$; => CALL @a(1)"],
 }
 EXPRESSION_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
     "query": ["SELECT {1}", "SELECT 1 WHERE {1} > 0"],
     "subexpression": ["SELECT " + expression.replace("{p}", "{1}") for expression in EXPRESSIONS],
-    "clause": [*each(TABLE, "INSERT INTO @a VALUES ({1})", "UPDATE @a SET j = {i}", "DELETE FROM @a WHERE {i} > 0",
-                     "WITH w AS (DELETE FROM @a RETURNING {i}) SELECT * FROM w", "SELECT i FROM @a ORDER BY {i}",
-                     MERGE % 1 + "MATCHED AND {n} > 0 THEN DELETE", "COPY @a (i) FROM STDIN WHERE {1} > 0",
-                     "SELECT i FROM @a TABLESAMPLE SYSTEM ({1})"),
+    "clause": [*with_uses(TABLE, "INSERT INTO @a VALUES ({1})", "UPDATE @a SET j = {i}", "DELETE FROM @a WHERE {i} > 0",
+                          "WITH w AS (DELETE FROM @a RETURNING {i}) SELECT * FROM w", "SELECT i FROM @a ORDER BY {i}",
+                          MERGE % 1 + "MATCHED AND {n} > 0 THEN DELETE", "COPY @a (i) FROM STDIN WHERE {1} > 0",
+                          "SELECT i FROM @a TABLESAMPLE SYSTEM ({1})"),
                f"{PK_TABLE} => {UPSERT}, j = {{1}}", "COPY (SELECT {1}) TO STDOUT",
                "CREATE PROCEDURE @A(p int) BEGIN ATOMIC END; => CALL @a({1})",
                "CREATE PROCEDURE @A(p int DEFAULT {1}) BEGIN ATOMIC END; => CALL @a()"],
     "CREATE TABLE AS": ["CREATE TABLE IF NOT EXISTS @A AS SELECT {1} AS i",
                         "CREATE TEMP TABLE IF NOT EXISTS @n AS SELECT {1} AS i"],
-    "ALTER TABLE": [*each(TABLE, "ALTER TABLE @a ADD IF NOT EXISTS k int DEFAULT {1}",
-                          "ALTER TABLE @a ADD CHECK ({i} > 0)"),
+    "ALTER TABLE": [*with_uses(TABLE, "ALTER TABLE @a ADD IF NOT EXISTS k int DEFAULT {1}",
+                               "ALTER TABLE @a ADD CHECK ({i} > 0)"),
                     TABLE + DOMAIN + " => ALTER TABLE @a ADD IF NOT EXISTS k @d DEFAULT 1"],
-    "view": [*each("CREATE VIEW @A AS SELECT {1} AS i;", *READS, "SELECT table_to_xml(@'a, true, true, 'n')"),
-             *each("CREATE VIEW @B AS SELECT {1} AS i; CREATE VIEW @A WITH (security_invoker) AS TABLE @b;", *READS),
+    "view": [*with_uses("CREATE VIEW @A AS SELECT {1} AS i;", *READS, "SELECT table_to_xml(@'a, true, true, 'n')"),
+             *with_uses("CREATE VIEW @B AS SELECT {1} AS i; CREATE VIEW @A WITH (security_invoker) AS TABLE @b;",
+                        *READS),
              "CREATE VIEW front.@n AS SELECT {1} AS i; => WITH @n AS (TABLE @n) SELECT * FROM @n",
-             *each(TABLE + "CREATE VIEW @B AS SELECT * FROM @a WHERE {i} > 0 WITH CHECK OPTION;",
-                   *VIEW_EVENTS.values())],
+             *with_uses(TABLE + "CREATE VIEW @B AS SELECT * FROM @a WHERE {i} > 0 WITH CHECK OPTION;",
+                        *VIEW_EVENTS.values())],
     "same table name": [
         f"CREATE TABLE front.@n (i int); CREATE TABLE {DEFINER}.@n (i int CHECK ({{i}} > 0));"
         f"{FUNCTION}{clause} LANGUAGE sql AS $$INSERT INTO @n VALUES (p) RETURNING i$$;{OWNED_BY_DEFINER}"
         " => SELECT @a(1)" for clause in ("SECURITY DEFINER", f"SET search_path = {OTHER_PATH}")],
     "materialized view": [
         "CREATE MATERIALIZED VIEW @A AS SELECT {1} AS i WITH NO DATA; => REFRESH MATERIALIZED VIEW @a"],
-    "default": [*each(TABLE + "ALTER TABLE @a ALTER j SET DEFAULT {1};", *INSERTS, "UPDATE @a SET j = DEFAULT"),
+    "default": [*with_uses(TABLE + "ALTER TABLE @a ALTER j SET DEFAULT {1};", *INSERTS, "UPDATE @a SET j = DEFAULT"),
                 *(f"{VIEW}ALTER TABLE {owner} ALTER j SET DEFAULT {{1}}; => INSERT INTO @b VALUES (2)"
                   for owner in ("@a", "@b")),
                 "CREATE DOMAIN @D AS int DEFAULT {1}; CREATE TABLE @A (j @d); => INSERT INTO @a DEFAULT VALUES",
                 foreign_key("ON DELETE SET DEFAULT") + "ALTER TABLE @b ALTER i SET DEFAULT 2 + {1}; => " + DELETES[0]],
-    "generated column": each(IMMUTABLE + "CREATE TABLE @A (i int, j int GENERATED ALWAYS AS (@c(i)) STORED);",
-                             *INSERTS),
+    "generated column": with_uses(IMMUTABLE + "CREATE TABLE @A (i int, j int GENERATED ALWAYS AS (@c(i)) STORED);",
+                                  *INSERTS),
     "index or partition key": [form for rest in (
         "; CREATE INDEX ON @a ((@c(i)));", "; CREATE INDEX ON @a (j) WHERE @c(i) > 0;",
         " PARTITION BY LIST ((@c(i))); CREATE TABLE @B PARTITION OF @a FOR VALUES IN (1, 2);")
-        for form in each(f"{IMMUTABLE}CREATE TABLE @A (i int, j int){rest}", *INSERTS)],
-    "check": [*each(TABLE + "ALTER TABLE @a ADD CHECK ({i} > 0) NOT VALID;", *INSERTS, *UPDATES),
+        for form in with_uses(f"{IMMUTABLE}CREATE TABLE @A (i int, j int){rest}", *INSERTS)],
+    "check": [*with_uses(TABLE + "ALTER TABLE @a ADD CHECK ({i} > 0) NOT VALID;", *INSERTS, *UPDATES),
               *(tables + "ALTER TABLE @b ADD CHECK ({i} > 0) NOT VALID; => " + UPDATES[0]
                 for tables in (PARTITIONS, CHILD, foreign_key("ON UPDATE CASCADE")))],
     "domain column": [
-        *each(DOMAIN + "CREATE DOMAIN @B AS @d; CREATE TABLE @A (i @b, j int);", *INSERTS),
+        *with_uses(DOMAIN + "CREATE DOMAIN @B AS @d; CREATE TABLE @A (i @b, j int);", *INSERTS),
         DOMAIN + "CREATE TABLE @A (i @d[]); => INSERT INTO @a VALUES (ARRAY[1])",
         DOMAIN + "CREATE TYPE @B AS (i @d); CREATE TABLE @A (k @b); => INSERT INTO @a VALUES (ROW(1))",
         DOMAIN + " => SELECT * FROM json_to_record(json_build_object('i', 1)) AS t (i @d)"],
-    "cast of a column": each(FROM_PAIR + PAIRS + "CREATE CAST (@b AS int) WITH FUNCTION @c(@b) AS IMPLICIT;",
-                             "SELECT k::int FROM @a", "SELECT int4abs(k) FROM @a", "UPDATE @a SET j = k"),
+    "cast of a column": with_uses(FROM_PAIR + PAIRS + "CREATE CAST (@b AS int) WITH FUNCTION @c(@b) AS IMPLICIT;",
+                                  "SELECT k::int FROM @a", "SELECT int4abs(k) FROM @a", "UPDATE @a SET j = k"),
     "implied call": [
-        *each(COMPARISON % "=", *(f"SELECT {test} FROM @a" for test in (
+        *with_uses(COMPARISON % "=", *(f"SELECT {test} FROM @a" for test in (
             "k = 1", "k IN (1)", "k IN (SELECT 1)", "k IS DISTINCT FROM 1", "nullif(k, 1)",
             "CASE k WHEN 1 THEN 1 END"))),
-        *each((COMPARISON % "=").replace(PAIR + PAIRS, ENUMS), "SELECT k = 1 FROM @a", "SELECT 'a'::@b IN (1)"),
+        *with_uses((COMPARISON % "=").replace(PAIR + PAIRS, ENUMS), "SELECT k = 1 FROM @a", "SELECT 'a'::@b IN (1)"),
         COMPARISON % "~~" + " => SELECT k LIKE 1 FROM @a",
         TABLE + "CREATE FUNCTION front.@n(@a) RETURNS int @v RETURN {1}; => SELECT t.@n FROM @a AS t"],
     "aggregate": [
-        *each(BINARY_FUNCTION + "CREATE AGGREGATE @A(int) (SFUNC = @c, STYPE = int);", "SELECT @a(1)",
-              "SELECT @a(1) OVER ()"),
+        *with_uses(BINARY_FUNCTION + "CREATE AGGREGATE @A(int) (SFUNC = @c, STYPE = int);", "SELECT @a(1)",
+                   "SELECT @a(1) OVER ()"),
         IMMUTABLE + "CREATE AGGREGATE @A(int) (SFUNC = int4pl, STYPE = int, FINALFUNC = @c); => SELECT @a(1)",
         IMMUTABLE + "CREATE AGGREGATE @A(int) (SFUNC = int4pl, STYPE = int, MSFUNC = int4pl, MINVFUNC = int4mi,"
         " MSTYPE = int, MFINALFUNC = @c); => SELECT @a(1) OVER (ROWS 1 PRECEDING)"],
-    "policy": [*each(RLS_TABLE + "CREATE POLICY @n ON @a USING ({i} > 0);", *READS, *DELETES, "COPY @a TO STDOUT"),
-               *each(RLS_TABLE + "CREATE POLICY @n ON @a USING (true) WITH CHECK ({i} > 0);", INSERTS[0], *UPDATES),
-               *each(RLS_TABLE + "CREATE VIEW @B AS SELECT {1}; CREATE POLICY @n ON @a USING (i IN (TABLE @b));",
-                     *READS)],
+    "policy": [*with_uses(RLS_TABLE + "CREATE POLICY @n ON @a USING ({i} > 0);", *READS, *DELETES, "COPY @a TO STDOUT"),
+               *with_uses(RLS_TABLE + "CREATE POLICY @n ON @a USING (true) WITH CHECK ({i} > 0);",
+                          INSERTS[0], *UPDATES),
+               *with_uses(RLS_TABLE + "CREATE VIEW @B AS SELECT {1}; CREATE POLICY @n ON @a USING (i IN (TABLE @b));",
+                          *READS)],
     "trigger or rule expression": [
         *(f"{TABLE}{TRIGGER % body}CREATE TRIGGER @n BEFORE INSERT ON @a FOR EACH ROW {when} EXECUTE FUNCTION @c();"
           f" => {INSERTS[0]}"
@@ -301,7 +305,7 @@ STATEMENT_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
     "BEGIN ATOMIC": ["CREATE PROCEDURE @A() @k BEGIN ATOMIC @s; END; => CALL @a()"],
     "rule": [f"{VIEW}CREATE RULE @n AS ON {event} TO {how} @s; => {use}"
              for event, use in VIEW_EVENTS.items() for how in ("@a DO ALSO", "@b DO INSTEAD")],
-    "view": each("CREATE VIEW @A (i) AS @s;", READS[0], READS[2]),
+    "view": with_uses("CREATE VIEW @A (i) AS @s;", READS[0], READS[2]),
 }
 
 # The kinds of objects that can contain only some statements, with a pattern for those statements.

@@ -9,13 +9,15 @@ from dataclasses import dataclass
 
 import verdict_forms as forms
 
-CHAINS = 4  # per schema
+CHAINS_PER_SCHEMA = 4
 NAMESPACES = (*forms.SCHEMAS, forms.DEFINER)
 PLACEHOLDER = re.compile(r"\{(.*?)\}|@('?[A-Za-z])(\(?)")
 
 
 @dataclass(frozen=True)
 class Chain:
+    """Database objects that run one another. `use` is the statement or expression that runs the outermost."""
+
     use: str = ""
     is_expression: bool = False
     links: tuple[str, ...] = ()  # the kinds of objects in the chain, outermost first
@@ -37,10 +39,10 @@ class Generator:
     def __init__(self, seed: int):
         self._random = random.Random(seed)
         self._odd_names = self._random.sample(forms.ODD_NAMES, len(forms.ODD_NAMES))
-        self._count = 0
+        self._name_count = 0
 
     def chains(self) -> list[Chain]:
-        return [self._chain() for _ in range(CHAINS)]
+        return [self._chain() for _ in range(CHAINS_PER_SCHEMA)]
 
     def _chance(self, probability: float) -> bool:
         return self._random.random() < probability
@@ -53,18 +55,18 @@ class Generator:
 
     def _extend(self, inner: Chain, is_expression: bool, is_last: bool) -> Chain:
         if not inner.links:
-            links = forms.END_EXPRESSIONS if is_expression else forms.END_STATEMENTS
+            templates = forms.INNERMOST_EXPRESSIONS if is_expression else forms.INNERMOST_STATEMENTS
         elif inner.is_expression:
-            links = forms.EXPRESSION_IN_EXPRESSION if is_expression else forms.EXPRESSION_IN_STATEMENT
+            templates = forms.EXPRESSION_IN_EXPRESSION if is_expression else forms.EXPRESSION_IN_STATEMENT
         else:
-            links = forms.STATEMENT_IN_EXPRESSION if is_expression else forms.STATEMENT_IN_STATEMENT
-        fitting = [link for link in links if inner.is_expression
-                   or re.match(forms.ALLOWED_STATEMENTS.get(link, ""), inner.use)]
-        link, = self._random.choices(fitting, [forms.WEIGHTS.get(each, 1) for each in fitting])
-        form = self._random.choice([each for each in links[link] if is_last or "COPY" not in each])
+            templates = forms.STATEMENT_IN_EXPRESSION if is_expression else forms.STATEMENT_IN_STATEMENT
+        fitting = [kind for kind in templates if inner.is_expression
+                   or re.match(forms.ALLOWED_STATEMENTS.get(kind, ""), inner.use)]
+        kind, = self._random.choices(fitting, [forms.WEIGHTS.get(each, 1) for each in fitting])
+        form = self._random.choice([each for each in templates[kind] if is_last or "COPY" not in each])
         names = {}
         *definitions, use = (self._fill(part, inner, names) for part in form.split(" => ", 1))
-        return Chain(use, is_expression, (link, *inner.links), (*inner.definitions, *definitions))
+        return Chain(use, is_expression, (kind, *inner.links), (*inner.definitions, *definitions))
 
     def _fill(self, form: str, inner: Chain, names: dict) -> str:
         def replacement(found: re.Match) -> str:
@@ -72,17 +74,17 @@ class Generator:
             if argument:
                 return inner.use.replace("@x", argument)
             gap = self._random.choice(forms.SPACING) if parenthesis and key.islower() and self._chance(0.25) else ""
-            return self._value(key, inner, names) + gap + parenthesis
+            return self._expand_key(key, inner, names) + gap + parenthesis
         return PLACEHOLDER.sub(replacement, re.sub(r";(?=[A-Z])", ";\n", form))
 
-    def _value(self, key: str, inner: Chain, names: dict) -> str:
+    def _expand_key(self, key: str, inner: Chain, names: dict) -> str:
         match key:
             case "x":
                 return "@x"
             case "s":
                 return inner.use
             case "'s" | "'a":
-                return literal(self._value(key[1], inner, names))
+                return literal(self._expand_key(key[1], inner, names))
             case "w" if not inner.is_expression and (not inner.use.startswith("SELECT") or "FOR UPDATE" in inner.use):
                 return "VOLATILE"
             case "v" | "w":
@@ -117,9 +119,9 @@ class Generator:
         return f"OPERATOR({schema}.{name})" if key == "o" else f"{schema}.{name}"
 
     def _new_name(self, is_operator: bool) -> str:
-        self._count += 1
+        self._name_count += 1
         if is_operator:
-            return "#" + f"{self._count:03b}".replace("0", "<").replace("1", "|")
+            return "#" + f"{self._name_count:03b}".replace("0", "<").replace("1", "|")
         if self._odd_names and self._chance(0.35):
             return '"' + self._odd_names.pop().replace('"', '""') + '"'
-        return f"{self._random.choice('oooÖ')}{self._count}"
+        return f"{self._random.choice('oooÖ')}{self._name_count}"

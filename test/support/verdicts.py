@@ -47,6 +47,7 @@ class Verdict:
 
 
 def verdict_of(client: harness.Session, statement: str) -> Verdict:
+    """Returns the effects that EXPLAIN (ROUTE) predicts for the statement."""
     rows = client.rows(f"EXPLAIN (ROUTE) {statement}")
     lines = dict(line.strip().split(": ", 1) for line, in rows if ": " in line)
     assert all(name in lines for name in LABELS), f"{statement}: no verdict in {rows}"
@@ -54,6 +55,7 @@ def verdict_of(client: harness.Session, statement: str) -> Verdict:
 
 
 def unknown_shares(verdicts: list[Verdict]) -> str:
+    """Formats the percentage of statements whose effects pgtorii could not determine."""
     def share(*lines: str) -> str:
         return f"{sum(any(map(each.is_unknown, lines)) for each in verdicts) / max(len(verdicts), 1):.1%}"
     return f"{share(*LABELS)} of {len(verdicts)} unknown ({', '.join(f'{line} {share(line)}' for line in LABELS)})"

@@ -37,7 +37,7 @@ class Answer:
 
 
 class Web:
-    """One connection, which is opened again when the server has closed it."""
+    """A connection to pgtorii's REST API, which is opened again when the server has closed it."""
 
     def __init__(self, gate: Gate, login: str | None = USER):
         self.port = gate.rest_port
@@ -59,20 +59,20 @@ class Web:
         if body is not None:
             fields.setdefault("Content-Type", "application/json")
         answer = self._send(method, path, None if body is None else json.dumps(body), fields)
-        self._check(method, path, answer)
+        self._validate_response(method, path, answer)
         return answer
 
     def _send(self, method: str, path: str, body: str | None, fields: dict) -> Answer:
         self.connection.request(method, path, body, fields)
         return Answer(self.connection.getresponse())
 
-    def _check(self, method: str, path: str, answer: Answer) -> None:
+    def _validate_response(self, method: str, path: str, answer: Answer) -> None:
         pattern = re.sub(r"/\d+/", "/{id}/", path.partition("?")[0])
-        described = self.document["paths"][pattern][method.lower()]["responses"][str(answer.status)]
-        if "$ref" in described:
-            described = self.document["components"]["responses"][described["$ref"].rpartition("/")[2]]
+        response_spec = self.document["paths"][pattern][method.lower()]["responses"][str(answer.status)]
+        if "$ref" in response_spec:
+            response_spec = self.document["components"]["responses"][response_spec["$ref"].rpartition("/")[2]]
         kind = answer.fields["Content-Type"].partition(";")[0]
-        schema = described["content"][kind]["schema"]
+        schema = response_spec["content"][kind]["schema"]
         value = answer.json if kind == "application/json" else answer.text
         resolver = jsonschema.RefResolver.from_schema(self.document)
         jsonschema.Draft202012Validator(schema, resolver=resolver).validate(value)

@@ -15,11 +15,11 @@ from hosts import Host
 
 ARP = 0x0806
 ARP_REQUEST, ARP_REPLY = 1, 2
-PERIOD = 0.05  # seconds between two ARP probes
+PROBE_INTERVAL = 0.05  # seconds between two ARP probes
 # libpq parameters with which a client detects a dead connection within seconds.
 TCP_TIMEOUTS = {"connect_timeout": 3, "tcp_user_timeout": 2000, "keepalives_idle": 1, "keepalives_interval": 1,
                 "keepalives_count": 2}
-_numbers = itertools.count(1)  # gives each writer its own range of row numbers
+_writer_ids = itertools.count(1)  # gives each writer its own range of row numbers
 SCHEMA = "CREATE TABLE written (number bigint PRIMARY KEY)"
 
 
@@ -45,7 +45,7 @@ class AddressWatch:
             self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ARP))
         self._socket.bind((device, ARP))
         self._stopping = threading.Event()
-        self._thread = threading.Thread(target=self._work, daemon=True)
+        self._thread = threading.Thread(target=self._probe_until_stopped, daemon=True)
 
     def __enter__(self):
         self._thread.start()
@@ -56,9 +56,9 @@ class AddressWatch:
         self._thread.join()
         self._socket.close()
 
-    def _work(self) -> None:
+    def _probe_until_stopped(self) -> None:
         while not self._stopping.is_set():
-            next_at = time.monotonic() + PERIOD
+            next_at = time.monotonic() + PROBE_INTERVAL
             self._send_probe()
             while (left := next_at - time.monotonic()) > 0:
                 self._socket.settimeout(left)
@@ -68,10 +68,10 @@ class AddressWatch:
                     break
 
     def _send_probe(self) -> None:
-        own = b"\x02\x50" + struct.pack("!I", len(self.probes))
+        source_mac = b"\x02\x50" + struct.pack("!I", len(self.probes))
         self.probes.append(Probe(time.monotonic()))
-        self._socket.send(b"\xff" * 6 + own + struct.pack("!HHHBBH", ARP, 1, 0x0800, 6, 4, ARP_REQUEST)
-                          + own + bytes(4) + bytes(6) + self._target)
+        self._socket.send(b"\xff" * 6 + source_mac + struct.pack("!HHHBBH", ARP, 1, 0x0800, 6, 4, ARP_REQUEST)
+                          + source_mac + bytes(4) + bytes(6) + self._target)
 
     def _on_frame(self, frame: bytes) -> None:
         opcode, holder, address, requester = struct.unpack_from("!H6s4s6s", frame, 20)
@@ -99,13 +99,13 @@ class Writer:
     def __init__(self, parameters: dict):
         self.written: dict[int, float] = {}  # the time of each acknowledged write, by row number
         self.errors: Counter[str] = Counter()
-        self._numbers = itertools.count(next(_numbers) * 1_000_000_000)
+        self._row_numbers = itertools.count(next(_writer_ids) * 1_000_000_000)
         self._parameters = parameters
 
     def work(self, stopping: threading.Event) -> None:
         session = None
         while not stopping.wait(0.02):  # leaves CPU time for the servers
-            number = next(self._numbers)
+            number = next(self._row_numbers)
             try:
                 session = session or harness.Session(**self._parameters)
                 session.run(f"INSERT INTO written VALUES ({number})")
@@ -167,6 +167,6 @@ class Writers:
 
     def lost(self, primary: harness.Server) -> set[int]:
         """The acknowledged rows that are missing on the primary."""
-        with primary.session() as own:
-            rows = {number for (number,) in own.rows("SELECT number FROM written")}
+        with primary.session() as session:
+            rows = {number for (number,) in session.rows("SELECT number FROM written")}
         return {number for client in self.clients for number in client.written} - rows

@@ -15,7 +15,7 @@ PORT_QUERY = "SELECT inet_server_port()"
 STANDBYS = 1
 
 
-def checks(gate: Gate, client: harness.Session | None = None) -> list[dict]:
+def health_check_stats(gate: Gate, client: harness.Session | None = None) -> list[dict]:
     """Returns the rows of SHOW POOL_HEALTH_CHECK_STATS as dictionaries."""
     with client.connection.cursor() if client else gate.session().connection.cursor() as cursor:
         cursor.execute("SHOW POOL_HEALTH_CHECK_STATS")
@@ -23,11 +23,12 @@ def checks(gate: Gate, client: harness.Session | None = None) -> list[dict]:
         return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
 
-def count(gate: Gate, node: int, item: str, client: harness.Session) -> int:
-    return int(checks(gate, client)[node][item])
+def check_counter(gate: Gate, node: int, item: str, client: harness.Session) -> int:
+    """Returns the column `item` of a node's row in SHOW POOL_HEALTH_CHECK_STATS."""
+    return int(health_check_stats(gate, client)[node][item])
 
 
-def logins(server: harness.Server, mark: int) -> set[tuple[str, str]]:
+def logins_since(server: harness.Server, mark: int) -> set[tuple[str, str]]:
     """Returns the users and databases of the connections logged after `mark`."""
     return set(re.findall(r"connection authorized: user=(\w+) database=(\w+)", server.log.since(mark)))
 
@@ -43,10 +44,10 @@ def test_each_check_logs_in_as_its_own_user(cluster):
         harness.wait_until(lambda server=server: server.one("SHOW log_connections") == "on", "connections are logged")
     with Gate(cluster, health_check_user="doctor", health_check_database="clinic", health_check_user1="special",
               sr_check_user="postgres") as gate, gate.session() as conn:
-        harness.wait_until(lambda: min(count(gate, node, "success_count", conn) for node in (0, 1)) > 1,
+        harness.wait_until(lambda: min(check_counter(gate, node, "success_count", conn) for node in (0, 1)) > 1,
                            "both servers are checked")
-        assert {row["fail_count"] for row in checks(gate, conn)} == {"0"}
-    seen = [logins(server, mark) for server, mark in zip(cluster.servers, marks, strict=True)]
+        assert {row["fail_count"] for row in health_check_stats(gate, conn)} == {"0"}
+    seen = [logins_since(server, mark) for server, mark in zip(cluster.servers, marks, strict=True)]
     assert {("doctor", "clinic"), ("postgres", "postgres")} <= seen[0], seen
     assert {("special", "clinic"), ("postgres", "postgres")} <= seen[1], seen
     assert not any(user == "special" for user, _ in seen[0]), seen
@@ -54,8 +55,8 @@ def test_each_check_logs_in_as_its_own_user(cluster):
 
 def test_a_server_without_health_check_has_empty_statistics(cluster):
     with Gate(cluster, health_check_period=0, health_check_period1=1) as gate, gate.session() as conn:
-        harness.wait_until(lambda: count(gate, 1, "total_count", conn) > 1, "node 1 is checked")
-        off, on = checks(gate, conn)
+        harness.wait_until(lambda: check_counter(gate, 1, "total_count", conn) > 1, "node 1 is checked")
+        off, on = health_check_stats(gate, conn)
         assert (off["total_count"], off["average_duration"], off["last_health_check"]) == ("0", "0.000000", "")
         assert re.fullmatch(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", on["last_successful_health_check"])
         assert on["last_failed_health_check"] == ""
@@ -65,14 +66,15 @@ def test_a_server_without_health_check_has_empty_statistics(cluster):
 def test_a_frozen_server_delays_no_other_check():
     with harness.Cluster(2) as cluster, Gate(cluster, health_check_timeout=3, connect_timeout=3000) as gate, \
             gate.session() as conn:
-        harness.wait_until(lambda: count(gate, 2, "total_count", conn) > 0, "all are checked")
+        harness.wait_until(lambda: check_counter(gate, 2, "total_count", conn) > 0, "all are checked")
         frozen, other = cluster.standbys
         frozen.freeze()
         try:
             gate.log.wait_for("down", gate.log.mark(), alive=gate.process)
-            before = count(gate, 2, "success_count", conn)
-            harness.wait_until(lambda: count(gate, 2, "success_count", conn) > before + 1, "the other one is checked")
-            shown = checks(gate, conn)[1]
+            before = check_counter(gate, 2, "success_count", conn)
+            harness.wait_until(lambda: check_counter(gate, 2, "success_count", conn) > before + 1,
+                               "the other one is checked")
+            shown = health_check_stats(gate, conn)[1]
             assert int(shown["fail_count"]) == 1 and int(shown["max_duration"]) >= 3000, shown
             assert conn.one(PORT_QUERY) == other.port
         finally:
@@ -81,7 +83,7 @@ def test_a_frozen_server_delays_no_other_check():
 
 
 def test_a_dead_server_is_noticed_whatever_the_periods():
-    """health_check_period is 0 by default, and no session uses the server."""
+    """pgtorii must notice the failure even if no session uses the server, and the checks are rare or off."""
     with harness.Cluster(1) as cluster:
         for health, role in itertools.product((0, 3600), repeat=2):
             with Gate(cluster, weights=(1, 0), health_check_period=health, sr_check_period=role) as gate, \
@@ -99,11 +101,11 @@ def test_retries_bridge_a_short_outage():
             Gate(cluster, health_check_max_retries=1000, failover_on_backend_error="off") as gate, \
             gate.session() as conn:
         cluster.standbys[0].stop()
-        harness.wait_until(lambda: count(gate, 1, "retry_count", conn) > 1, "the check is retried")
+        harness.wait_until(lambda: check_counter(gate, 1, "retry_count", conn) > 1, "the check is retried")
         assert gate.nodes(conn)[1]["status"] != "down"
         cluster.standbys[0].start()
-        harness.wait_until(lambda: count(gate, 1, "max_retry_count", conn) > 1, "the check has succeeded")
-        assert checks(gate, conn)[1]["fail_count"] == "0"
+        harness.wait_until(lambda: check_counter(gate, 1, "max_retry_count", conn) > 1, "the check has succeeded")
+        assert health_check_stats(gate, conn)[1]["fail_count"] == "0"
 
 
 def test_backend_down_request_marks_a_server_down(cluster):
@@ -124,10 +126,10 @@ def restart(gate: Gate, status: str | bytes | None = None, *arguments: str) -> N
     gate.stop()
     if status is not None:
         (gate.directory / "pgpool_status").write_bytes(status if isinstance(status, bytes) else status.encode())
-    given = gate.arguments
-    gate.arguments = [*given, *arguments]
+    usual_arguments = gate.arguments
+    gate.arguments = [*usual_arguments, *arguments]
     gate.start()
-    gate.arguments = given
+    gate.arguments = usual_arguments
 
 
 def test_the_status_file_records_which_nodes_are_down():
@@ -143,15 +145,18 @@ def test_the_status_file_records_which_nodes_are_down():
 
 
 def test_the_reason_in_the_status_file_decides_whether_a_node_stays_down(cluster):
+    """The letter after "down" is the reason: s is a rejoining standby, u unreachable, a detached by an
+    administrator."""
     with Gate(cluster) as gate:
         restart(gate, "up\ndown s\n")
-        gate.wait_for_status(1, "waiting")  # it streams from the primary
+        gate.wait_for_status(1, "waiting")  # reattached, because it streams from the primary
         restart(gate, "up\ndown u\n")
         gate.wait_for_status(1, "up")
         restart(gate, "up\ndown a\n")
         mark = gate.log.mark()
         with gate.session() as conn:
-            harness.wait_until(lambda: count(gate, 1, "skip_count", conn) > 1, "the checks of node 1 are skipped")
+            harness.wait_until(lambda: check_counter(gate, 1, "skip_count", conn) > 1,
+                               "the checks of node 1 are skipped")
             shown = gate.nodes(conn)[1]
             assert (shown["status"], shown["pg_status"], shown["pg_role"]) == ("down", "up", "standby"), shown
             assert conn.one(PORT_QUERY) == cluster.primary.port
@@ -162,8 +167,8 @@ def test_the_reason_in_the_status_file_decides_whether_a_node_stays_down(cluster
         gate.wait_for_status(1, "down")
         restart(gate, None, "-D")
         gate.wait_for_status(1, "waiting")
-        old_form = struct.pack("=128i", 2, 3, *[0] * 126)
-        restart(gate, old_form)
+        binary_status = struct.pack("=128i", 2, 3, *[0] * 126)
+        restart(gate, binary_status)
         harness.wait_until(lambda: (gate.directory / "pgpool_status").read_text() == "up\ndown\n", "the file is text")
         gate.wait_for_status(1, "down")
 
@@ -178,14 +183,14 @@ def test_a_standby_that_pgpool_has_marked_down_stays_down(cluster):
         assert stays_down()
         gate.ask("C", 1)
         gate.until_down(1, False)
-        restart(gate, "up\ndown\n")  # as after a return to Pgpool-II, with the state file still there
+        restart(gate, "up\ndown\n")  # as if Pgpool-II had run meanwhile; pgtorii's own state file remains
         assert stays_down()
         gate.reload(auto_failback="on")
         gate.until_down(1, False)
 
 
 def test_a_former_primary_gets_no_writes_while_its_successor_is_down():
-    """After a restart, only the status file distinguishes the two servers."""
+    """After pgtorii restarts, only the status file tells it that the running primary has been replaced."""
     with harness.Cluster(2) as cluster, Gate(cluster) as gate, gate.session() as conn:
         old, new = cluster.servers[:2]
         cluster.wait_for_replay()

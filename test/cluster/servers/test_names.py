@@ -11,6 +11,7 @@ PORT_QUERY = "SELECT inet_server_port()"
 
 
 def hanging_names():
+    """Returns the path of the library that makes name lookups hang, for LD_PRELOAD."""
     library = Gate.program.parent / "test/cluster/libhanging_names.so"
     if Gate.sanitizer:
         raise harness.NotApplicable("the library is not built with sanitizers")

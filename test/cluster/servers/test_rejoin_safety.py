@@ -1,4 +1,4 @@
-"""pgtorii rejoin deletes no foreign file, and leaves either a standby that can stream or one that does not try."""
+"""pgtorii rejoin keeps files that are not PostgreSQL's, and never lets a diverged standby stream."""
 
 import re
 import signal
@@ -15,11 +15,14 @@ def add_files(server: Server, *names: str) -> list[Path]:
     return [write_private(path, server.name).resolve() for path in paths]
 
 
-def saved(server: Server, pattern: str) -> list[str]:
+def saved_texts(server: Server, pattern: str) -> list[str]:
+    """Returns the contents of the matching files that rejoin has saved next to the data directory."""
     return [path.read_text() for path in server.directory.with_suffix(".rejoin").glob(f"*/{pattern}")]
 
 
-def does_not_connect(server: Server) -> None:
+def assert_cannot_stream(server: Server) -> None:
+    """Starts the server, and expects the invalid option pgtorii_sealed in primary_conninfo to keep it from
+    streaming."""
     mark = server.log.mark()
     server.launch()
     assert server.log.wait_for("pgtorii_sealed|streaming WAL|fetching timeline", mark)[0] == "pgtorii_sealed"
@@ -37,12 +40,12 @@ def test_other_files_survive_an_interrupted_rewind_and_a_base_backup():
         outside, inside = add_files(old, *shared), add_files(old, *own)
         add_files(old, *unknown)
         add_files(cluster.new, shared[0], own[0], unknown[0], f"{space}/theirs")
-        untouched = [path.stat().st_ctime_ns for path in outside]
-        links = {path: path.readlink() for path in old.files() if path.is_symlink()}
+        change_times = [path.stat().st_ctime_ns for path in outside]
+        links = {path: path.readlink() for path in old.file_stats() if path.is_symlink()}
 
-        def check() -> None:
+        def assert_files_intact() -> None:
             assert {path.read_text() for path in outside + inside} == {old.name}
-            assert [path.stat().st_ctime_ns for path in outside] == untouched
+            assert [path.stat().st_ctime_ns for path in outside] == change_times
             assert links == {path: path.readlink() for path in links}
             assert not (old.directory / space / "theirs").exists()
             assert not list(cluster.directory.rglob("pgtorii_rejoin*"))
@@ -50,21 +53,21 @@ def test_other_files_survive_an_interrupted_rewind_and_a_base_backup():
         cluster.diverge()
         cluster.fail_over()
         listed = cluster.rejoin(old, "--dry-run").text
-        killed = cluster.wrapping("pg_rewind", '$real "$@" && kill -KILL $PPID')
+        killed = cluster.bindir_wrapping("pg_rewind", '$real "$@" && kill -KILL $PPID')
         assert cluster.rejoin(old, killed).status == -signal.SIGKILL
         add_files(old, "pg_backup/later")
-        cluster.heals(old, "pg_rewind")
-        check()
+        cluster.assert_rejoins(old, "pg_rewind")
+        assert_files_intact()
         assert {"pg_backup", "pg_wal/mine", f"{space}/PG_12_201909212"} <= set(re.findall("Keep: (.*)", listed))
         assert tuple(re.findall("Save: (?!pg_wal/0)(.*)", listed)) == unknown, listed
-        assert saved(old, "unknown/**/*.bak") + saved(old, "found-*/pg_backup/later") == [old.name] * 3
+        assert saved_texts(old, "unknown/**/*.bak") + saved_texts(old, "found-*/pg_backup/later") == [old.name] * 3
 
         old.stop()
         add_files(old, "pg_xact/notes")
         cluster.new.remove_old_wal()
-        cluster.heals(old, "pg_basebackup", "--allow-basebackup")
-        check()
-        assert saved(old, "unknown/pg_xact/notes") == [old.name]
+        cluster.assert_rejoins(old, "pg_basebackup", "--allow-basebackup")
+        assert_files_intact()
+        assert saved_texts(old, "unknown/pg_xact/notes") == [old.name]
 
 
 def test_other_files_survive_beside_a_dropped_tablespace_and_in_an_inner_pg_wal():
@@ -90,16 +93,16 @@ def test_a_diverged_server_does_not_connect_after_a_failure():
         old = cluster.old
         cluster.diverge()
         cluster.fail_over()
-        failing = cluster.wrapping("pg_rewind", "")
+        failing = cluster.bindir_wrapping("pg_rewind", "")
         write_private(Path(failing.partition("=")[2]) / "pg_rewind", "#!/bin/sh\nexit 1\n", 0o700)
         assert cluster.rejoin(old, failing).status == 3
-        does_not_connect(old)
+        assert_cannot_stream(old)
         auto = old.directory / "postgresql.auto.conf"
         auto.write_text(re.sub(r"pgtorii_sealed=\w+ ", "", auto.read_text()))
-        cluster.leaves_alone(old, 3, "replication connection", "--replication-user=nobody", "--dry-run")
+        cluster.assert_untouched(old, 3, "replication connection", "--replication-user=nobody", "--dry-run")
         assert cluster.rejoin(old, "--replication-user=nobody").status == 3
-        does_not_connect(old)
-        cluster.heals(old, "pg_rewind")
+        assert_cannot_stream(old)
+        cluster.assert_rejoins(old, "pg_rewind")
 
 
 def test_a_socket_in_the_data_directory_of_the_primary_is_found_before_any_change():
@@ -109,12 +112,12 @@ def test_a_socket_in_the_data_directory_of_the_primary_is_found_before_any_chang
         cluster.diverge()
         cluster.fail_over()
         if cluster.major >= 15:
-            cluster.leaves_alone(old, 3, "change unix_socket_directories")
+            cluster.assert_untouched(old, 3, "change unix_socket_directories")
             (new.directory / f".s.PGSQL.{new.port}").unlink()
         unreadable = write_private(new.directory / "notes", "text", 0)
-        cluster.leaves_alone(old, 3, "notes")
+        cluster.assert_untouched(old, 3, "notes")
         unreadable.unlink()
-        cluster.heals(old, "pg_rewind")
+        cluster.assert_rejoins(old, "pg_rewind")
 
 
 def test_limits_below_those_of_the_primary_are_refused():
@@ -124,9 +127,9 @@ def test_limits_below_those_of_the_primary_are_refused():
         cluster.restart(cluster.new, **limits)
         cluster.fail_over(signal.SIGINT)
         for name, value in limits.items():
-            cluster.leaves_alone(cluster.old, 3, f"{name} is ")
+            cluster.assert_untouched(cluster.old, 3, f"{name} is ")
             cluster.old.configure(**{name: value})
-        cluster.heals(cluster.old, "follow")
+        cluster.assert_rejoins(cluster.old, "follow")
 
 
 def test_the_first_primary_gets_the_login_of_another_standby_and_a_slot():
@@ -141,8 +144,8 @@ def test_the_first_primary_gets_the_login_of_another_standby_and_a_slot():
         other.configure(primary_slot_name="other",
                         primary_conninfo="pgtorii_sealed=1 postgres://replicator:two%20words@127.0.0.1:1"
                                          f"?application_name={other.name}")
-        cluster.heals(other, "follow")
-        assert "two words" not in cluster.heals(old, "pg_rewind").text
+        cluster.assert_rejoins(other, "follow")
+        assert "two words" not in cluster.assert_rejoins(old, "pg_rewind").text
         assert new.one("SELECT usename || ' ' || slot_name FROM pg_stat_replication JOIN pg_replication_slots"
                        f" ON pid = active_pid WHERE application_name = '{old.name}'") == "replicator pgtorii_node0"
 
@@ -157,7 +160,7 @@ def test_an_invalidated_slot_is_replaced():
             cluster.run("CHECKPOINT")
         standby.stop()
         standby.configure(primary_slot_name="own")
-        cluster.heals(standby, "follow", primary=primary)
+        cluster.assert_rejoins(standby, "follow", primary=primary)
         assert primary.one("SELECT active FROM pg_replication_slots WHERE slot_name = 'own'")
 
 
@@ -167,4 +170,4 @@ def test_synchronous_mode_determines_the_application_name():
         cluster.restart(cluster.new)
         cluster.new.stop()
         cluster.new.configure(primary_conninfo="")
-        cluster.heals(cluster.new, "follow", "--application-name=another", primary=cluster.old)
+        cluster.assert_rejoins(cluster.new, "follow", "--application-name=another", primary=cluster.old)

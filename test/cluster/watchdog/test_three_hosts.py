@@ -22,7 +22,7 @@ def prepare(site: Site) -> None:
     site.init_output = site.follow_the_manual()
 
 
-def reload_each(site: Site, edit: str) -> None:
+def edit_and_reload_all(site: Site, edit: str) -> None:
     for each in site.nodes:
         each.run(f"cd /etc/pgtorii; {edit}; pgtorii reload")
 
@@ -68,7 +68,7 @@ def test_a_lost_host_is_replaced_and_comes_back_as_a_standby(cluster):
         with cluster.under_load() as writers:
             began = time.monotonic()
             cluster.cut_off(lost)
-            if not is_leader:  # the leader remembers this host from before its reboot
+            if not is_leader:  # also reboot the host, while the leader still remembers its previous run
                 lost.power_off()
             writers.wait_for_writes()
             assert writers.longest_pause(began) < OUTAGE_MAX, writers.longest_pause(began)
@@ -84,7 +84,7 @@ def test_a_lost_host_is_replaced_and_comes_back_as_a_standby(cluster):
 def test_a_former_primary_is_rewound_without_a_superuser(cluster):
     cluster.nodes[0].run("pgtorii pause")
     former = cluster.primary
-    former.run(f"systemctl restart {cluster.unit}")  # for wal_log_hints
+    former.run(f"systemctl restart {cluster.unit}")  # applies wal_log_hints, which pg_rewind needs
     harness.wait_until(lambda: all(each["status"] != "down" for each in cluster.status(cluster.leader)["servers"]),
                        "the primary is back")
     cluster.nodes[0].run("pgtorii resume")
@@ -135,9 +135,9 @@ def test_a_leader_with_a_wrong_password_hands_over_for_a_failover(cluster):
 
 def test_a_rolling_restart_refuses_no_connection_for_more_than_a_second(cluster):
     primary = cluster.primary
-    with cluster.under_load(), cluster.connecting() as gaps:
+    with cluster.under_load(), cluster.measuring_connect_gaps() as gaps:
         left = list(cluster.nodes)
-        while left:  # the worst order: the address moves as often as possible
+        while left:  # leaders first, so that the virtual IP moves as often as possible
             machine = cluster.leader if cluster.leader in left else left[0]
             left.remove(machine)
             machine.run("systemctl restart pgtorii")
@@ -146,18 +146,18 @@ def test_a_rolling_restart_refuses_no_connection_for_more_than_a_second(cluster)
 
 
 def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
-    def processes() -> list[str]:
+    def proxy_pids() -> list[str]:
         return [each.run("cat /run/pgtorii/pgtorii.pid") for each in cluster.nodes]
 
-    before = processes(), cluster.primary, cluster.leader
+    before = proxy_pids(), cluster.primary, cluster.leader
     with cluster.under_load() as writers:
-        reload_each(cluster, "sed -i 's/^num_init_children.*/num_init_children = 30/' pgpool.conf")
+        edit_and_reload_all(cluster, "sed -i 's/^num_init_children.*/num_init_children = 30/' pgpool.conf")
         with cluster.session() as conn:
             assert conn.one("PGPOOL SHOW num_init_children") == "30"
 
         added = cluster.add_server("db4", cluster.primary.name)
-        reload_each(cluster, "printf 'backend_%s3 = %s\\n' hostname db4 port 5432 weight 1 application_name db4"
-                             " >>pgpool.conf")
+        edit_and_reload_all(cluster, "printf 'backend_%s3 = %s\\n' hostname db4 port 5432 weight 1 application_name db4"
+                                     " >>pgpool.conf")
         harness.wait_until(lambda: [each["code"] for each in cluster.status()["problems"]] == ["wrong_standby_name"],
                            "the default name is reported")
         cluster.sql(added, "SELECT format('ALTER SYSTEM SET primary_conninfo = %L', current_setting('primary_conninfo')"
@@ -168,24 +168,24 @@ def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
             with cluster.session() as reader:
                 return reader.one("SELECT inet_server_addr()") == added.host.address
         harness.wait_until(reads_from_new_standby, "the new standby gets reads")
-        reload_each(cluster, "sed -i '/^backend_[a-z_]*3 /d' pgpool.conf")
+        edit_and_reload_all(cluster, "sed -i '/^backend_[a-z_]*3 /d' pgpool.conf")
         cluster.wait_until_healthy()
         added.power_off()
 
         primary = cluster.primary
         for role in ("pgtorii", "pgtorii_failover"):
             cluster.sql(primary, f"ALTER ROLE {role} PASSWORD 'new-{role}'")
-            reload_each(cluster, f"echo new-{role} | pgtorii passwd -m -u {role}")
+            edit_and_reload_all(cluster, f"echo new-{role} | pgtorii passwd -m -u {role}")
         cluster.sql(primary, "ALTER ROLE pgtorii_rejoin PASSWORD 'new'")
-        reload_each(cluster, "sed -i s/:.*/:$(pg_md5 new)/ pcp.conf")
+        edit_and_reload_all(cluster, "sed -i s/:.*/:$(pg_md5 new)/ pcp.conf")
         assert primary.call("pgtorii check").stdout.count("pgtorii rejoin cannot log in") == 4
-        reload_each(cluster, "sed -i 's/[^:]*$/new/' pcppass rejoin.*pass")
-        reload_each(cluster, "sed -i 's/^wd_authkey.*/wd_authkey = another_long_random_text/' pgpool.conf")
+        edit_and_reload_all(cluster, "sed -i 's/[^:]*$/new/' pcppass rejoin.*pass")
+        edit_and_reload_all(cluster, "sed -i 's/^wd_authkey.*/wd_authkey = another_long_random_text/' pgpool.conf")
         cluster.wait_until_healthy()
         cluster.sql(primary, "ALTER ROLE app PASSWORD 'new'")
         cluster.login["password"] = "new"
         cluster.session().close()
-    assert (processes(), cluster.primary, cluster.leader) == before and not writers.errors, writers.errors
+    assert (proxy_pids(), cluster.primary, cluster.leader) == before and not writers.errors, writers.errors
 
     # Only a change of the primary uses all of the new passwords.
     primary.run("pgtorii switchover " + next(each.name for each in cluster.nodes if each is not primary))

@@ -6,14 +6,14 @@ import harness
 from gate import Gate
 from hosts import Host, Lan
 
-ADDRESS = "10.7.0.100"
-LEASE = 3  # seconds; the lease duration in address_holder
+VIRTUAL_IP = "10.7.0.100"
+LEASE_SECONDS = 3  # how long a leader's lease lasts in the test program address_holder
 EXPIRY_TOLERANCE = 0.3
 OLD_MAC = "02:00:00:00:00:01"  # the MAC address of the previous holder
 
 
-class Leader:
-    """Runs the test program address_holder on a host, with a pgpool.conf."""
+class AddressHolder:
+    """Runs the test program address_holder, which holds the virtual IP as a watchdog leader does."""
 
     def __init__(self, host: Host, *options: str, **settings: str):
         directory = harness.make_directory()
@@ -36,37 +36,37 @@ def two_hosts() -> tuple[Host, Host]:
 
 
 def test_a_peer_learns_the_new_holder_of_the_virtual_ip():
-    for address, settings in ((ADDRESS, {}),  # the default if_up_cmd and if_down_cmd
+    for address, settings in ((VIRTUAL_IP, {}),  # the default if_up_cmd and if_down_cmd
                               ("fd07::100", {"if_up_cmd": "ip -6 addr add $_IP_$/64 dev eth0",
                                              "if_down_cmd": "ip -6 addr del $_IP_$/64 dev eth0"})):
-        here, peer = two_hosts()
+        host, peer = two_hosts()
         peer.ip("neighbour", "replace", address, "lladdr", OLD_MAC, "dev", "eth0", "nud", "stale")
         assert peer.cached_mac(address) == OLD_MAC
-        leader = Leader(here, delegate_ip=address, **settings)
-        harness.wait_until(lambda: peer.cached_mac(address) == here.mac(), "the peer has the new MAC address",
+        leader = AddressHolder(host, delegate_ip=address, **settings)
+        harness.wait_until(lambda: peer.cached_mac(address) == host.mac(), "the peer has the new MAC address",
                            alive=leader.process)
         leader.log.wait_for(f'successfully acquired the delegate IP:"{address}"')
-        assert here.has(address)
+        assert host.has(address)
         leader.stop()
-        assert not here.has(address)
+        assert not host.has(address)
         leader.log.wait_for(f'successfully released the delegate IP:"{address}"')
 
 
 def test_the_virtual_ip_expires_with_the_lease():
-    here, _ = two_hosts()
-    leader = Leader(here, delegate_ip=ADDRESS)
-    harness.wait_until(lambda: here.has(ADDRESS), "the address is there", alive=leader.process)
+    host, _ = two_hosts()
+    leader = AddressHolder(host, delegate_ip=VIRTUAL_IP)
+    harness.wait_until(lambda: host.has(VIRTUAL_IP), "the address is there", alive=leader.process)
     with harness.stalled(leader.process.pid):
-        harness.wait_until(lambda: not here.has(ADDRESS), "the virtual IP of a stalled process expires",
-                           LEASE + EXPIRY_TOLERANCE)
-    harness.wait_until(lambda: here.has(ADDRESS), "a new lease brings it back", alive=leader.process)
+        harness.wait_until(lambda: not host.has(VIRTUAL_IP), "the virtual IP of a stalled process expires",
+                           LEASE_SECONDS + EXPIRY_TOLERANCE)
+    harness.wait_until(lambda: host.has(VIRTUAL_IP), "a new lease brings it back", alive=leader.process)
     leader.process.kill()
-    harness.wait_until(lambda: not here.has(ADDRESS), "the virtual IP of a killed process expires",
-                       LEASE + EXPIRY_TOLERANCE)
+    harness.wait_until(lambda: not host.has(VIRTUAL_IP), "the virtual IP of a killed process expires",
+                       LEASE_SECONDS + EXPIRY_TOLERANCE)
 
 
 def test_commands_set_the_virtual_ip_if_pgtorii_lacks_the_capability():
-    here, _ = two_hosts()
+    host, _ = two_hosts()
     directory = harness.make_directory()
     sudo = directory / "sudo"
     calls = harness.LogFile(directory / "told")
@@ -74,9 +74,10 @@ def test_commands_set_the_virtual_ip_if_pgtorii_lacks_the_capability():
     calls.path.chmod(0o666)
     sudo.write_text(f'#!/bin/sh\necho "$*" >> {calls.path}\n')
     sudo.chmod(0o755)
-    nobody = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all")
-    leader = Leader(here, *nobody, delegate_ip=ADDRESS, if_up_cmd=f"{sudo} ip addr add $_IP_$/24 dev eth0",
-                    if_down_cmd=f"{sudo} ip addr del $_IP_$/24 dev eth0", arping_cmd=f"{sudo} arping -U $_IP_$ -I eth0")
+    as_nobody = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all")
+    leader = AddressHolder(host, *as_nobody, delegate_ip=VIRTUAL_IP, if_up_cmd=f"{sudo} ip addr add $_IP_$/24 dev eth0",
+                           if_down_cmd=f"{sudo} ip addr del $_IP_$/24 dev eth0",
+                           arping_cmd=f"{sudo} arping -U $_IP_$ -I eth0")
     calls.wait_for("arping -U 10.7.0.100 -I eth0\n", alive=leader.process)
     leader.log.wait_for("using if_up_cmd to add the virtual IP, because pgtorii lacks the capability")
     leader.stop()
@@ -86,21 +87,21 @@ def test_commands_set_the_virtual_ip_if_pgtorii_lacks_the_capability():
 
 
 def test_a_deleted_interface_does_not_block_the_shutdown():
-    here, _ = two_hosts()
-    leader = Leader(here, delegate_ip=ADDRESS)
+    host, _ = two_hosts()
+    leader = AddressHolder(host, delegate_ip=VIRTUAL_IP)
     leader.log.wait_for("successfully acquired the delegate IP")
-    here.ip("link", "delete", "eth0")
+    host.ip("link", "delete", "eth0")
     leader.log.wait_for("watchdog escalation failed to acquire delegate IP")
     leader.stop()
     leader.log.wait_for("successfully released the delegate IP")
 
 
 def test_a_signal_stops_the_leader_while_the_escalation_command_hangs():
-    here, _ = two_hosts()
-    leader = Leader(here, delegate_ip=ADDRESS, wd_escalation_command="sleep 100")
+    host, _ = two_hosts()
+    leader = AddressHolder(host, delegate_ip=VIRTUAL_IP, wd_escalation_command="sleep 100")
     leader.log.wait_for("watchdog: escalation started")
-    assert not here.has(ADDRESS)
-    harness.wait_until(lambda: here.has(ADDRESS), "the escalation goes on", alive=leader.process)
+    assert not host.has(VIRTUAL_IP)
+    harness.wait_until(lambda: host.has(VIRTUAL_IP), "the escalation goes on", alive=leader.process)
     leader.process.send_signal(signal.SIGTERM)
-    harness.wait_until(lambda: not here.has(ADDRESS), "the address is given up", 1)
+    harness.wait_until(lambda: not host.has(VIRTUAL_IP), "the address is given up", 1)
     assert harness.wait_for_end(leader.process) == 0

@@ -31,19 +31,19 @@ class Trio:
                          "wd_authkey": "secret",
                          "health_check_period": 1, **settings}
         for number in range(NODE_COUNT):
-            self.settings |= self.place_of(number)
+            self.settings |= self.address_settings(number)
         self.gates: list[Gate] = []
         for number in range(NODE_COUNT):
             files = {"pgpool_node_id": f"{number}\n", "pcp.conf": pcp.CONF}
-            self.gates.append(self.make_gate(number, cluster, waits=False, files=files,
-                                             **{**self.settings, **own[number]}))
+            self.gates.append(self.make_proxy(number, cluster, waits=False, files=files,
+                                              **{**self.settings, **own[number]}))
 
-    def place_of(self, number: int) -> dict:
+    def address_settings(self, number: int) -> dict:
         """Returns the settings with the address and ports of this node."""
         return {f"hostname{number}": "127.0.0.1", f"wd_port{number}": harness.hold_port(),
                 f"pgpool_port{number}": 9999 - number}
 
-    def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> Gate:
+    def make_proxy(self, number: int, cluster: harness.Cluster, **settings) -> Gate:
         return Gate(cluster, **settings)
 
     def __enter__(self):
@@ -66,7 +66,7 @@ class Trio:
         members = among or self.alive()
 
         def common_leader():
-            states = {gate: states_of(gate) for gate in members}
+            states = {gate: watchdog_states(gate) for gate in members}
             leaders = {tuple(node for node, state in each.items() if state == "LEADER") for each in states.values()}
             if len(leaders) != 1 or len(found := leaders.pop()) != 1 or self.gates[found[0]] not in members:
                 return None
@@ -76,10 +76,11 @@ class Trio:
         return harness.wait_until(common_leader, "all nodes follow one leader")
 
     def others(self, *excluded: Gate) -> list[Gate]:
+        """Returns the running nodes, except for those given."""
         return [gate for gate in self.alive() if gate not in excluded]
 
 
-def info(gate: Gate, node: int = -1) -> dict:
+def watchdog_info(gate: Gate, node: int = -1) -> dict:
     """Returns the data that pcp_watchdog_info receives."""
     with gate.entered(), pcp.Pcp(gate.pcp_port) as admin:
         letter, texts = admin.log_in().ask("W", str(node))
@@ -87,12 +88,13 @@ def info(gate: Gate, node: int = -1) -> dict:
     return json.loads(texts[1])
 
 
-def states_of(gate: Gate) -> dict[int, str]:
+def watchdog_states(gate: Gate) -> dict[int, str]:
     """Returns the states of all watchdog nodes, as this node sees them."""
-    return {node["ID"]: node["StateName"] for node in info(gate)["WatchdogNodes"]}
+    return {node["ID"]: node["StateName"] for node in watchdog_info(gate)["WatchdogNodes"]}
 
 
-def table(gate: Gate) -> list[tuple]:
+def watchdog_rows(gate: Gate) -> list[tuple]:
+    """Returns the rows of SHOW POOL_WATCHDOG."""
     with gate.session() as conn:
         return conn.rows("SHOW POOL_WATCHDOG")
 
@@ -101,21 +103,22 @@ def test_three_nodes_elect_one_leader_and_all_interfaces_show_it(cluster):
     with Trio(cluster) as trio:
         leader = trio.wait_for_leader()
         number = trio.gates.index(leader)
-        for own, gate in enumerate(trio.gates):
-            shown = info(gate)
+        for own_id, gate in enumerate(trio.gates):
+            shown = watchdog_info(gate)
             assert (shown["QuorumStatus"], shown["NodesRequireForQuorum"]) == (1, 2), shown
             assert shown["LeaderNodeName"].startswith(f"127.0.0.1:{9999 - number} Linux "), shown
-            assert [node["ID"] for node in shown["WatchdogNodes"]] == [own, *(n for n in range(NODE_COUNT) if n != own)]
-            assert [node["ID"] for node in info(gate, number)["WatchdogNodes"]] == [number]
+            assert [node["ID"] for node in shown["WatchdogNodes"]] == [own_id,
+                                                                       *(n for n in range(NODE_COUNT) if n != own_id)]
+            assert [node["ID"] for node in watchdog_info(gate, number)["WatchdogNodes"]] == [number]
 
-            rows = table(gate)
+            rows = watchdog_rows(gate)
             assert [row[5] for row in rows if row[0] == str(number)] == ["LEADER"], rows
             assert (int(rows[0][7]) > 0) == (gate is leader), rows
 
             web = Web(gate)
-            run_pcp = web.get("/api/watchdog").json
-            assert run_pcp["leader"] == number and run_pcp["why_no_leader"] is None, run_pcp
-            assert (run_pcp["lease_left_seconds"] is not None) == (gate is leader), run_pcp
+            status = web.get("/api/watchdog").json
+            assert status["leader"] == number and status["why_no_leader"] is None, status
+            assert (status["lease_left_seconds"] is not None) == (gate is leader), status
             metrics = web.get("/metrics").text
             assert f"\npgtorii_watchdog_leader {int(gate is leader)}\n" in metrics
             assert metrics.count("pgtorii_watchdog_member_up{") == NODE_COUNT
@@ -130,10 +133,10 @@ def test_debians_pcp_watchdog_info_prints_the_same_as_ours(cluster):
         raise Skip("Debian's pcp_watchdog_info is not installed; .packages names it")
     with Trio(cluster) as trio:
         leader = trio.wait_for_leader()
-        place = Target(leader.pcp_port, leader.port, leader.directory)
+        target = Target(leader.pcp_port, leader.port, leader.directory)
         for words in ("", "-v", "-n 1", "-n 7"):
-            check_same(place, "pcp_watchdog_info", words)
-        assert "Quorum state             : QUORUM EXIST" in run_pcp(DEBIAN_BIN, place, "pcp_watchdog_info", "-v").out
+            check_same(target, "pcp_watchdog_info", words)
+        assert "Quorum state             : QUORUM EXIST" in run_pcp(DEBIAN_BIN, target, "pcp_watchdog_info", "-v").out
 
 
 def test_a_killed_leader_is_replaced_only_with_a_quorum(cluster):
@@ -143,8 +146,8 @@ def test_a_killed_leader_is_replaced_only_with_a_quorum(cluster):
         second = trio.wait_for_leader()
         harness.kill_tree(second.process)
         (last,) = trio.alive()
-        harness.wait_until(lambda: "LEADER" not in states_of(last).values(), "there is no leader")
-        harness.wait_until(lambda: info(last)["QuorumStatus"] == -1, "the last node has lost the quorum")
+        harness.wait_until(lambda: "LEADER" not in watchdog_states(last).values(), "there is no leader")
+        harness.wait_until(lambda: watchdog_info(last)["QuorumStatus"] == -1, "the last node has lost the quorum")
         reason = Web(last).get("/api/watchdog").json["why_no_leader"]
         assert reason.startswith("a quorum needs 2 of 3 watchdog nodes, but only this one is alive; 127.0.0.1:"), reason
         assert "\npgtorii_watchdog_quorum 0\n" in Web(last).get("/metrics").text
@@ -254,7 +257,7 @@ def test_the_log_says_why_a_dead_primary_is_not_replaced():
         for gate in trio.gates:
             gate.log.wait_for("building consensus for request")
         marks = [gate.log.mark() for gate in trio.gates]
-        time.sleep(DEADTIME)  # twice as long as a node waits for the reports of the others
+        time.sleep(DEADTIME)  # twice as long as a node waits for the others to report the same failure
         for gate, mark in zip(trio.gates, marks, strict=True):
             assert "quarantine node request" not in gate.log.since(mark), "no node reaches it"
         for gate in trio.gates[1:]:

@@ -10,7 +10,7 @@ import time
 
 import harness
 from gate import Gate
-from hosts import NETWORK, HostedCluster, HostedGate, Lan
+from hosts import NETWORK, HostedCluster, HostedProxy, Lan
 from test_watchdog import NODE_COUNT, Trio
 from witnesses import SCHEMA, AddressWatch, Writers
 
@@ -26,14 +26,14 @@ class HostedTrio(Trio):
 
     def __init__(self, lan: Lan, cluster: harness.Cluster, **settings):
         self.hosts = [lan[f"gate{number}"] for number in range(NODE_COUNT)]
-        own = {"wd_heartbeat_deadtime": DEADTIME, "port": PORT, "delegate_ip": ADDRESS}
-        super().__init__(cluster, **{**own, **settings})
+        defaults = {"wd_heartbeat_deadtime": DEADTIME, "port": PORT, "delegate_ip": ADDRESS}
+        super().__init__(cluster, **{**defaults, **settings})
 
-    def place_of(self, number: int) -> dict:
+    def address_settings(self, number: int) -> dict:
         return {f"hostname{number}": self.hosts[number].address, f"wd_port{number}": 9000, f"pgpool_port{number}": PORT}
 
-    def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> Gate:
-        return HostedGate(self.hosts[number], cluster, **settings)
+    def make_proxy(self, number: int, cluster: harness.Cluster, **settings) -> Gate:
+        return HostedProxy(self.hosts[number], cluster, **settings)
 
 
 def make_cluster(synchronous_standbys: str = "ANY 1 (*)") -> HostedCluster:
@@ -57,17 +57,17 @@ class World:
         self.lan = cluster.lan
         self._trio_type = trio_type
         self._settings = settings
-        self._parts = contextlib.ExitStack()
+        self._resources = contextlib.ExitStack()
 
     def __enter__(self):
-        with contextlib.ExitStack() as parts:
-            parts.callback(self.lan.heal)
-            self.trio = parts.enter_context(self._trio_type(self.lan, self.cluster, **self._settings))
-            self.watch = parts.enter_context(AddressWatch(self.lan.switch, "lan", ADDRESS))
+        with contextlib.ExitStack() as resources:
+            resources.callback(self.lan.heal)
+            self.trio = resources.enter_context(self._trio_type(self.lan, self.cluster, **self._settings))
+            self.watch = resources.enter_context(AddressWatch(self.lan.switch, "lan", ADDRESS))
             self.leader = self.trio.wait_for_leader()
-            self.writers = parts.enter_context(Writers(self.lan["client"], ADDRESS, PORT))
+            self.writers = resources.enter_context(Writers(self.lan["client"], ADDRESS, PORT))
             self.writers.wait_for_writes()
-            self._parts = parts.pop_all()
+            self._resources = resources.pop_all()
         return self
 
     def __exit__(self, failure, *rest):
@@ -75,9 +75,9 @@ class World:
             if failure is None:
                 self._judge()
         except BaseException as found:
-            self._parts.__exit__(type(found), found, found.__traceback__)
+            self._resources.__exit__(type(found), found, found.__traceback__)
             raise
-        self._parts.__exit__(failure, *rest)
+        self._resources.__exit__(failure, *rest)
 
     def _judge(self) -> None:
         self.writers.stop()
@@ -98,7 +98,7 @@ class World:
         print(f"clients have waited {pause:.1f} s")
         assert pause < pause_max, self.writers.errors
 
-    def assert_held_by(self, leader: HostedGate) -> None:
+    def assert_held_by(self, leader: HostedProxy) -> None:
         assert [gate for gate in self.trio.gates if gate.host.has(ADDRESS)] == [leader]
 
 

@@ -15,7 +15,7 @@ from breakages import without_problems
 from gate import Gate
 from relay import Relay
 from run import Skip
-from test_watchdog import NODE_COUNT, Trio, info, states_of
+from test_watchdog import NODE_COUNT, Trio, watchdog_info, watchdog_states
 from web import Web
 
 STANDBYS = 1
@@ -25,10 +25,11 @@ FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 
 def prepare(cluster):
     cluster.authority = Authority()
-    cluster.foreigner = Authority("Another Root")
+    cluster.other_ca = Authority("Another Root")
 
 
 def by_tls(certificate, authority) -> dict:
+    """Returns the settings for TLS between watchdog nodes."""
     return {"wd_ssl": "on", "ssl_cert": certificate.certificate, "ssl_key": certificate.key,
             "ssl_ca_cert": authority.root}
 
@@ -48,37 +49,38 @@ def assert_logged_once(gate: Gate, cause: str, mark: int) -> None:
 
 
 def test_watchdog_nodes_verify_each_others_certificates(cluster):
-    authority, foreigner = cluster.authority, cluster.foreigner
-    good = [authority.issue(f"member{number}", f"IP:{host}") for number, host in enumerate(HOSTS)]
+    authority, other_ca = cluster.authority, cluster.other_ca
+    valid_certs = [authority.issue(f"member{number}", f"IP:{host}") for number, host in enumerate(HOSTS)]
     hosts = {f"hostname{number}": host for number, host in enumerate(HOSTS)}
-    own = tuple({**hosts, **by_tls(each, authority)} for each in good)
+    own = tuple({**hosts, **by_tls(each, authority)} for each in valid_certs)
     with Trio(cluster, wd_authkey=None, own=own) as trio:
         trio.wait_for_leader()
-        *others, odd = trio.gates
+        *others, misfit = trio.gates
         assert not any("wd_authkey is empty" in gate.log.since() for gate in trio.gates)
         not_trusted = "remote node rejected the certificate of this node: "
-        for settings, cause, odd_cause in (
-                (by_tls(foreigner.issue("odd", f"IP:{HOSTS[2]}"), authority),
+        for settings, cause, misfit_cause in (
+                (by_tls(other_ca.issue("odd", f"IP:{HOSTS[2]}"), authority),
                  "could not verify certificate of the remote node: unable to get local issuer certificate",
                  not_trusted),
                 (by_tls(authority.issue("late", f"IP:{HOSTS[2]}", expired=True), authority),
                  "could not verify certificate of the remote node: certificate has expired", not_trusted),
-                (by_tls(good[0], authority), f'certificate of the remote node does not match host name "{HOSTS[2]}"',
+                (by_tls(valid_certs[0], authority),
+                 f'certificate of the remote node does not match host name "{HOSTS[2]}"',
                  "remote node reports that this node's certificate does not match its host name"),
                 ({"wd_ssl": "off", "wd_authkey": "secret"}, "wd_ssl differs: remote node has off, this node has on",
                  "wd_ssl differs: remote node has on, this node has off"),
-                ({"wd_ssl": "on", "wd_authkey": "secret", **by_tls(good[2], authority)},
+                ({"wd_ssl": "on", "wd_authkey": "secret", **by_tls(valid_certs[2], authority)},
                  "wd_authkey does not match", "wd_authkey does not match")):
             marks = [gate.log.mark() for gate in others]
-            mark = restart_with(odd, **settings)
+            mark = restart_with(misfit, **settings)
             for gate, since in zip(others, marks, strict=True):
                 assert_logged_once(gate, cause, since)
                 assert re.search(rf"watchdog node 2.*{re.escape(cause)}", gate.log.since(since)), "it is named"
             for number in (0, 1):
-                odd.log.wait_for(rf"watchdog node {number}.*{re.escape(odd_cause)}", mark, alive=odd.process)
+                misfit.log.wait_for(rf"watchdog node {number}.*{re.escape(misfit_cause)}", mark, alive=misfit.process)
             trio.wait_for_leader(others)
-            assert "LEADER" not in states_of(odd).values()
-        restart_with(odd, wd_authkey=None)
+            assert "LEADER" not in watchdog_states(misfit).values()
+        restart_with(misfit, wd_authkey=None)
         trio.wait_for_leader()
 
 
@@ -88,7 +90,7 @@ def test_the_remaining_node_leads_after_most_nodes_are_removed(cluster):
         survivor, *left = trio.gates
         for gate in left:
             gate.stop()
-        mark = restart_with(survivor, **{name: None for number in (1, 2) for name in trio.place_of(number)})
+        mark = restart_with(survivor, **{name: None for number in (1, 2) for name in trio.address_settings(number)})
         survivor.log.wait_for("delete their pgtorii_ha", mark, alive=survivor.process)
         survivor.stop()
         (survivor.directory / "pgtorii_ha").unlink()
@@ -99,32 +101,32 @@ def test_the_remaining_node_leads_after_most_nodes_are_removed(cluster):
 def test_nodes_with_different_settings_are_refused_or_logged(cluster):
     with Trio(cluster) as trio:
         trio.wait_for_leader()
-        *others, odd = trio.gates
+        *others, misfit = trio.gates
         for settings, cause in (({"wd_authkey": "other"}, "wd_authkey does not match"),
                                 ({"wd_authkey": "secret", "wd_heartbeat_deadtime": 7},
                                  "the time of wd_heartbeat_deadtime differs: remote node has 7000 ms, "
                                  "this node has 2000 ms")):
             marks = [gate.log.mark() for gate in others]
-            restart_with(odd, **settings)
+            restart_with(misfit, **settings)
             for gate, mark in zip(others, marks, strict=True):
                 assert_logged_once(gate, cause, mark)
             trio.wait_for_leader(others)
-            assert "LEADER" not in states_of(odd).values()
+            assert "LEADER" not in watchdog_states(misfit).values()
         marks = [gate.log.mark() for gate in others]
-        restart_with(odd, wd_heartbeat_deadtime=2, failover_require_consensus="off")
+        restart_with(misfit, wd_heartbeat_deadtime=2, failover_require_consensus="off")
         for gate, mark in zip(others, marks, strict=True):
             assert_logged_once(gate, "watchdog node 2 has different settings, and the leader's apply: "
                                      "failover_require_consensus differs: remote node has off, this node has on", mark)
         trio.wait_for_leader()
         marks = [gate.log.mark() for gate in others]
-        restart_with(odd, failover_require_consensus="on", hostname0="localhost")
+        restart_with(misfit, failover_require_consensus="on", hostname0="localhost")
         for gate, mark in zip(others, marks, strict=True):
             assert_logged_once(gate, "has a different list of watchdog nodes", mark)
         trio.wait_for_leader(others)
 
 
-def checksum(text: str) -> int:
-    """Returns the CRC-32C, as used in pgtorii_ha."""
+def crc32c(text: str) -> int:
+    """Returns the checksum that the state file pgtorii_ha would have for this text."""
     value = 0xFFFFFFFF
     for byte in text.encode():
         value ^= byte
@@ -136,15 +138,15 @@ def checksum(text: str) -> int:
 def test_a_node_of_another_cluster_is_logged_and_joins(cluster):
     with Trio(cluster) as trio:
         trio.wait_for_leader()
-        *others, odd = trio.gates
-        odd.stop()
-        path = odd.directory / "pgtorii_ha"
+        *others, misfit = trio.gates
+        misfit.stop()
+        path = misfit.directory / "pgtorii_ha"
         content = re.sub(r"(?m)^cluster \d+$", "cluster 4711", path.read_text().rpartition("checksum")[0])
-        path.write_text(f"{content}checksum {checksum(content):08x}\n")
+        path.write_text(f"{content}checksum {crc32c(content):08x}\n")
         marks = [gate.log.mark() for gate in others]
-        mark = odd.log.mark()
-        odd.start(waits=False)
-        odd.log.wait_for(r"watchdog node \d belongs to another cluster", mark, alive=odd.process)
+        mark = misfit.log.mark()
+        misfit.start(waits=False)
+        misfit.log.wait_for(r"watchdog node \d belongs to another cluster", mark, alive=misfit.process)
         trio.wait_for_leader()
         for gate, since in zip(others, marks, strict=True):
             assert gate.log.since(since).count("watchdog node 2 belongs to another cluster") <= 1
@@ -164,7 +166,7 @@ def small_disk():
         subprocess.run(["umount", "--lazy", disk], check=True)
 
 
-def fill(disk: Path) -> Path:
+def fill_disk(disk: Path) -> Path:
     ballast = disk / "ballast"
     with ballast.open("wb", buffering=0) as file, contextlib.suppress(OSError):
         while True:
@@ -176,7 +178,7 @@ def test_a_leader_whose_disk_is_full_steps_down_and_votes_again_later(cluster):
     with small_disk() as disk, Trio(cluster, own=({"work_dir": disk, "wd_priority": 5}, {}, {})) as trio:
         first = trio.wait_for_leader()
         assert first is trio.gates[0], "it has the highest priority"
-        ballast = fill(disk)
+        ballast = fill_disk(disk)
         mark = first.log.mark()
         # The detach must be written to disk. This leader cannot do that, so the next one does.
         with pcp.Pcp(first.pcp_port) as administrator:
@@ -199,7 +201,7 @@ def clock_libraries() -> str:
 
 
 def test_a_simulated_date_does_not_shift_monotonic_timers():
-    """The next test relies on this. The timer is armed as Asio arms one that is already due."""
+    """Checks the libfaketime setup of the clock jump test. The timer is armed as Asio arms one that is already due."""
     script = """if True:
         import ctypes, select, time
         libc, TFD_TIMER_ABSTIME = ctypes.CDLL(None), 1
@@ -229,7 +231,7 @@ def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
             clock.write_text(f"{days:+d}d\n")
             gate.process.send_signal(signal.SIGHUP)
             gate.log.wait_for(f"{today + datetime.timedelta(days):%Y-%m-%d}", mark, alive=gate.process)
-        # Leases are still renewed, and decisions reach all nodes.
+        # After the jump, the leader still renews its lease, and a detach and an attach succeed.
         with pcp.Pcp(leader.pcp_port) as administrator:
             administrator.log_in()
             assert administrator.ask("D", "1") == ("d", ["CommandComplete"])
@@ -254,7 +256,7 @@ def test_a_leader_whose_client_port_does_not_respond_steps_down(cluster):
             first.log.wait_for("its client port does not respond to watchdog node", alive=first.process)
             second = trio.wait_for_leader(trio.others(first))
             second.log.wait_for(f"wd_lifecheck_query failed on watchdog node {number}", alive=second.process)
-            assert info(first)["WatchdogNodes"][0]["StateName"] != "LEADER"
+            assert watchdog_info(first)["WatchdogNodes"][0]["StateName"] != "LEADER"
 
 
 def test_a_member_without_its_interfaces_does_not_lead(cluster):
@@ -263,4 +265,4 @@ def test_a_member_without_its_interfaces_does_not_lead(cluster):
         leader = trio.wait_for_leader(trio.gates[1:])
         assert leader is not trio.gates[0]
         trio.gates[0].log.wait_for("none of the interfaces pgtorii-none is up")
-        assert states_of(trio.gates[0])[0] in ("STANDBY", "IN NETWORK TROUBLE")
+        assert watchdog_states(trio.gates[0])[0] in ("STANDBY", "IN NETWORK TROUBLE")

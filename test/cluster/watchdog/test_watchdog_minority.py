@@ -7,7 +7,7 @@ from relay import Relay
 from scenario import PCP_DONE, is_standby, kill, prepared
 from test_lost_writes import run_program
 from test_outage_reasons import INSERT, LONG_TIMEOUT
-from test_watchdog import table, writes
+from test_watchdog import watchdog_rows, writes
 from test_watchdog_record import OperatedTrio
 from web import Web
 
@@ -30,14 +30,14 @@ def test_a_lone_node_explains_itself_and_serves_on_request_until_there_is_a_quor
         for gate in others:
             gate.crash()
         lone.restart()
-        assert "a quorum needs 2 of 3" in str(table(lone))
+        assert "a quorum needs 2 of 3" in str(watchdog_rows(lone))
         expect_no_quorum(lone)
         lone.log.wait_for("writes cannot be served")
         assert "failover_when_quorum_exists = off does not" in lone.log.since()
 
         run_program(lone, "pcp_serve_alone")
         assert lone.write() == cluster.primary.port
-        assert "serves writes alone" in str(table(lone))
+        assert "serves writes alone" in str(watchdog_rows(lone))
         others[0].start(waits=False)
         lone.log.wait_for("no longer serves alone")
         writes(lone, 2)

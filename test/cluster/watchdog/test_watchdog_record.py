@@ -14,11 +14,13 @@ from test_peer_cancel import NO_TIMEOUT, cancel, watchdog_nodes
 from test_watchdog import Trio, writes
 
 # The state files that commit 6add227 wrote after a failover from node 0 to node 1.
-EARLIER_FILES = Path(__file__).with_name("earlier_files")
+OLD_STATE_FILES = Path(__file__).with_name("earlier_files")
 
 
 class OperatedTrio(Trio):
-    def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> AdminGate:
+    """Three watchdog nodes with helpers for PCP commands and status queries."""
+
+    def make_proxy(self, number: int, cluster: harness.Cluster, **settings) -> AdminGate:
         return AdminGate(cluster, **settings)
 
 
@@ -97,7 +99,7 @@ def test_files_of_earlier_releases_name_the_primary():
             gate.crash()
             servers[1].stop()
             file = gate.directory / "pgtorii_ha"
-            file.write_bytes((EARLIER_FILES / f"pgtorii_ha.{version}").read_bytes())
+            file.write_bytes((OLD_STATE_FILES / f"pgtorii_ha.{version}").read_bytes())
             gate.restart("-D")
             gate.until_blocked("Node 1 was the primary")
             servers[1].start()
@@ -110,40 +112,40 @@ def test_a_watchdog_is_upgraded_one_node_after_the_other():
     if "PGTORII_PREVIOUS" not in os.environ:
         raise harness.NotApplicable("PGTORII_PREVIOUS does not name the program of the previous release")
 
-    class Previous(AdminGate):
+    class PreviousReleaseProxy(AdminGate):
         program = Path(os.environ["PGTORII_PREVIOUS"])
 
-    class PreviousTrio(Trio):
-        def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> AdminGate:
-            return Previous(cluster, **settings)
+    class PreviousReleaseWatchdog(Trio):
+        def make_proxy(self, number: int, cluster: harness.Cluster, **settings) -> AdminGate:
+            return PreviousReleaseProxy(cluster, **settings)
 
     def upgrade(gate: AdminGate) -> None:
         gate.stop()
         gate.program = Gate.program
         gate.write_conf(wd_priority=9)
         gate.start(waits=False)
-        all_write()
+        assert_all_nodes_write()
 
-    def all_write() -> None:
+    def assert_all_nodes_write() -> None:
         trio.wait_for_leader()
         for gate in trio.gates:
             writes(gate, 1)
             gate.until_down(3)
         assert len({gate.write() for gate in trio.gates}) == 1
 
-    with prepared(harness.Cluster(3)) as cluster, PreviousTrio(cluster) as trio:
+    with prepared(harness.Cluster(3)) as cluster, PreviousReleaseWatchdog(cluster) as trio:
         leader = trio.wait_for_leader()
         first, last = trio.others(leader)
         writes(leader, 1)
         assert leader.ask("D", 3) == PCP_DONE
         upgrade(first)
         cluster.servers[0].stop()
-        all_write()
+        assert_all_nodes_write()
         leader.log.wait_for("node 2 follows node 1")
         upgrade(leader)
         assert trio.wait_for_leader() is first
         cluster.servers[1].stop()
-        all_write()
+        assert_all_nodes_write()
         upgrade(last)
         assert cluster.servers[2].one("SELECT count(*) FROM t") >= 31
         last.until(lambda: last.write() and (last.directory / "pgtorii_ha").read_text().startswith("version 3"),

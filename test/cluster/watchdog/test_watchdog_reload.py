@@ -10,12 +10,12 @@ def test_backends_and_the_key_change_node_by_node(cluster):
         leader, trio = world.leader, world.trio
         gates = [leader, *trio.others(leader)]
         since = leader.log.mark()
-        for node, server, order, left in ((1, None, gates, [0, 2]), (1, cluster.servers[1], gates[::-1], [0, 1, 2]),
-                                          (2, None, gates[::-1], [0, 1]), (2, cluster.servers[2], gates, [0, 1, 2]),
-                                          (2, None, gates, [0, 1])):
+        for node, server, order, ids in ((1, None, gates, [0, 2]), (1, cluster.servers[1], gates[::-1], [0, 1, 2]),
+                                         (2, None, gates[::-1], [0, 1]), (2, cluster.servers[2], gates, [0, 1, 2]),
+                                         (2, None, gates, [0, 1])):
             for gate in order:
                 gate.reload(**backend(node, server))
-                assert node_ids(gate) == left
+                assert node_ids(gate) == ids
                 world.writers.wait_for_writes()
             harness.wait_until(lambda: all(each["status"] != "down" for gate in gates for each in gate.nodes()),
                                "all nodes use all backends")
