@@ -230,7 +230,7 @@ class Player:
             admin.tested.query("ROLLBACK")
             return
         self._counts["changes"] += 1
-        if "staff" in sql or "DROP ROLE" in sql:
+        if any(word in sql for word in ("staff", "DROP ROLE", "SUPERUSER", "BYPASSRLS", "INHERIT")):
             self._replan_open_statements()
         for client, session in self._sessions.items():
             session.may_end |= CLIENTS[client] in step.may_end
