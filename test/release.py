@@ -23,6 +23,7 @@ import checks
 PARTS = ("checks", "unit", "cluster", "drivers", "asan", "tsan", "versions", "fuzz", "long")
 DIRECTORY = checks.ROOT / "build/release-results"
 CTEST_RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (\w+) \.*(?:\*\*\*| +)(\w+)")
+MODULE_REFERENCE = re.compile(r'\b(?:(?:import |from |import_module\(")(\w+)|(\w+)\.py\b|(?<!def )(test_\w+))')
 OUTCOMES = {"Passed": "passed", "Skipped": "skipped"}
 
 
@@ -34,30 +35,37 @@ def hash_files(names: Iterable[str], prefix: str = "") -> str:
 
 
 class Source:
-    """The files that results depend on. A Python test module affects only itself and the files that name it."""
+    """The files that results depend on. Python test modules and those of test/support affect only their users."""
 
     def __init__(self):
         files = set(checks.files("*"))
-        scripts = {name for name in files if name.endswith(".py")}
-        modules = {name for name in scripts if Path(name).name.startswith("test_")}
-        stems = {name: Path(name).stem for name in modules}
-        self._named = {}
-        for name in scripts:
-            words = set(re.findall(r"\btest_\w+", (checks.ROOT / name).read_text()))
-            self._named[name] = {module for module in modules if stems[module] in words}
+        modules = {name for name in files if Path(name).match("test_*.py")}
+        support = {name for name in files if Path(name).match("test/support/*.py")}
+        stems = {name: Path(name).stem for name in modules | support}
+        self._references = {}
+        for name in files:
+            text = (checks.ROOT / name).read_text(errors="replace")
+            if name.endswith(".py") or text.startswith("#!"):
+                words = {"".join(groups) for groups in MODULE_REFERENCE.findall(text)}
+                self._references[name] = {module for module, stem in stems.items() if stem in words}
+            elif name.endswith("CMakeLists.txt"):
+                self._references[name] = {module for module in support if module in text}
+        self._python_hash = hash_files(modules | support)
         # The list of modules counts too, because a part that has passed would not run a new one.
-        self.shared_hash = hash_files(self._with_named(files - modules), prefix=" ".join(sorted(modules)))
-        self._module_hashes = [(stems[name].removeprefix("test"), hash_files(self._with_named({name})))
+        self.shared_hash = hash_files(self._with_dependencies(files - modules - support),
+                                      prefix=" ".join(sorted(modules)))
+        self._module_hashes = [(stems[name].removeprefix("test"), hash_files(self._with_dependencies({name})))
                                for name in sorted(modules)]
 
-    def _with_named(self, names: set[str]) -> set[str]:
-        more = names.union(*(self._named.get(each, ()) for each in names))
-        return names if more == names else self._with_named(more)
+    def _with_dependencies(self, names: set[str]) -> set[str]:
+        more = names.union(*(self._references.get(each, ()) for each in names))
+        return names if more == names else self._with_dependencies(more)
 
     def hash_of(self, part: str, test: str) -> str:
         """Identifies the modules of a test. Its name ends with that of its module; the checks read all modules."""
-        return "".join(digest for suffix, digest in self._module_hashes
-                       if part == "checks" or f"_{test}".endswith(suffix))
+        if part == "checks":
+            return self._python_hash
+        return "".join(digest for suffix, digest in self._module_hashes if f"_{test}".endswith(suffix))
 
 
 class Part:

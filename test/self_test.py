@@ -198,6 +198,19 @@ class Release(InDirectory):
             self.assertEqual([each for each in ran if each.startswith("long")], [f"long.{each}" for each in repeated])
             self.assertIn("checks.c", ran)
 
+    def test_a_changed_support_module_repeats_only_the_tests_that_use_it(self):
+        (self.scripts / "support").mkdir()
+        for name, text in {"test_a.py": "from outer import x", "script": "#!/usr/bin/python3\nimport common",
+                           "support/outer.py": "import inner", "support/inner.py": "", "support/common.py": "",
+                           "support/unused.py": ""}.items():
+            (self.scripts / name).write_text(text)
+        self.release(0)
+        for module, repeated in (("inner", "a"), ("unused", ""), ("common", "abc")):
+            (self.scripts / f"support/{module}.py").write_text("changed")
+            ran = self.release(0, "long passed 3 0 0")
+            self.assertEqual([each for each in ran if each.startswith("long")], [f"long.{each}" for each in repeated])
+            self.assertIn("checks.c", ran)
+
     def test_a_new_module_runs_in_parts_that_have_passed(self):
         self.release(0)
         (self.scripts / "test_d.py").touch()
