@@ -3,7 +3,7 @@
 import textwrap
 
 import harness
-from verdicts import effects_gate, unknown_shares, verdict_of
+from verdicts import proxy_with_effect_analysis, unknown_shares, verdict_of
 
 STANDBYS = 0
 
@@ -32,7 +32,7 @@ def report_unknown_effects(cluster, extension: str) -> None:
         direct.run(f"CREATE EXTENSION {extension}")
         calls = direct.rows(SAMPLE_CALLS_QUERY)
     assert calls
-    with effects_gate(cluster) as gate, gate.session(dbname=extension) as client:
+    with proxy_with_effect_analysis(cluster) as gate, gate.session(dbname=extension) as client:
         verdicts = {name: verdict_of(client, call) for name, _, call in calls}
     print(f"{extension}: {unknown_shares(list(verdicts.values()))}")
     for language in sorted({language for _, language, _ in calls}):
@@ -65,7 +65,7 @@ def test_everyday_statements_beside_topology_and_raster_have_known_effects(clust
             f"g && {point}", f"g <-> {point}", f"ST_Intersects(g, {point})", f"ST_Contains(g, {point})",
             f"ST_DWithin(g::geography, {point}, 10)", "ST_Area(ST_Transform(g, 3857))", "ST_Collect(g)",
             "ST_SRID(g)", "ST_Simplify(g, 1)", "GeometryType(g)", "ST_Intersection(g, g)"))]
-    with effects_gate(cluster) as gate, gate.session(dbname="places") as client:
+    with proxy_with_effect_analysis(cluster) as gate, gate.session(dbname="places") as client:
         unknown = [each for each in statements if verdict_of(client, each).is_unknown("Session state")]
         assert verdict_of(client, "SELECT ST_Simplify(NULL::topogeometry, 1)").is_unknown("Session state")
     assert not unknown, unknown

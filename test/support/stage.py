@@ -160,7 +160,7 @@ class Stage(contextlib.ExitStack):
         client = self.enter_context(wire.Wire(self.cluster.primary.port))
         return client.log_in(**{"user": "postgres", "database": "postgres", **start_up})
 
-    def start_gate(self, **more) -> Gate:
+    def start_proxy(self, **more) -> Gate:
         defaults = {"catalog_check_interval": "500ms", "causal_reads_poll": 1, "causal_reads_by_table": "on"}
         gate = Gate(self.cluster, **defaults | self.settings | more)
         self.callback(lambda: gate.process.returncode is not None or gate.stop())
@@ -169,13 +169,13 @@ class Stage(contextlib.ExitStack):
     @property
     def gate(self) -> Gate:
         """The pgtorii of this run, which starts at first use."""
-        self._gate = self._gate or self.start_gate()
+        self._gate = self._gate or self.start_proxy()
         return self._gate
 
     def share_results(self, memcached: Memcached) -> Gate:
         """Configures the stage's pgtorii for this memcached, and returns a second pgtorii that shares it."""
         self.settings = self.settings | memcached.settings
-        return self.gate and self.start_gate()
+        return self.gate and self.start_proxy()
 
     def client(self, gate: Gate | None = None, **start_up) -> wire.Wire:
         if self.settings is None:

@@ -10,13 +10,13 @@ from verdict_observer import Observation
 LABELS = ("Writes", "Session state", "Catalog")
 
 
-def effects_gate(cluster: harness.Cluster) -> Gate:
+def proxy_with_effect_analysis(cluster: harness.Cluster) -> Gate:
     """Starts a pgtorii whose configuration needs all effects of a statement: writes, session state and DDL."""
     return Gate(cluster, weights=(1,), pool_mode="transaction", memory_cache_enabled="on", worker_threads=2)
 
 
 @dataclass
-class Verdict:
+class PredictedEffects:
     """The effects that pgtorii predicts for a statement: the lines of EXPLAIN (ROUTE), by label."""
     lines: dict[str, str]
 
@@ -46,15 +46,15 @@ class Verdict:
         return [] if more and len(missed) <= int(more[1]) else missed
 
 
-def verdict_of(client: harness.Session, statement: str) -> Verdict:
+def verdict_of(client: harness.Session, statement: str) -> PredictedEffects:
     """Returns the effects that EXPLAIN (ROUTE) predicts for the statement."""
     rows = client.rows(f"EXPLAIN (ROUTE) {statement}")
     lines = dict(line.strip().split(": ", 1) for line, in rows if ": " in line)
     assert all(name in lines for name in LABELS), f"{statement}: no verdict in {rows}"
-    return Verdict(lines)
+    return PredictedEffects(lines)
 
 
-def unknown_shares(verdicts: list[Verdict]) -> str:
+def unknown_shares(verdicts: list[PredictedEffects]) -> str:
     """Formats the percentage of statements whose effects pgtorii could not determine."""
     def share(*lines: str) -> str:
         return f"{sum(any(map(each.is_unknown, lines)) for each in verdicts) / max(len(verdicts), 1):.1%}"

@@ -67,7 +67,7 @@ def test_open_writes_expire_for_a_killed_instance_but_not_for_a_running_one(clus
         slow = "SELECT v FROM slow"
         stage.define(COUNTER_TABLE + "CREATE TABLE slow AS SELECT 1 AS v")
         living = stage.share_results(stage.enter_context(Memcached()))
-        killed = stage.start_gate()
+        killed = stage.start_proxy()
         reader, survivor, victim = stage.client(), stage.client(living), stage.client(killed)
         for _ in range(3):  # until pgtorii has looked up the tables that the statements write
             run(survivor, "UPDATE slow SET v = v")

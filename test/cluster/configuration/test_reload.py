@@ -15,7 +15,7 @@ from test_demotion import slot_names
 from test_switchover import stream_through_slot
 from test_synchronous_mode import wait_for_sync_standbys
 from test_watchdog_members import by_tls
-from test_witness import Duo, ask
+from test_witness import WitnessTrio, ask
 from web import Web
 
 STANDBYS = 2
@@ -107,7 +107,7 @@ def test_a_truncated_file_is_rejected(cluster):
 
 
 def test_a_cluster_wide_reload_names_the_node(cluster):
-    with Duo(cluster) as duo:
+    with WitnessTrio(cluster) as duo:
         duo.wait_for_leader()
         names = [f"127.0.0.1:{duo.settings[f'wd_port{number}']}" for number in range(3)]
         for gate, name in zip(duo.gates, names, strict=True):
@@ -124,7 +124,7 @@ def test_a_cluster_wide_reload_names_the_node(cluster):
 def test_a_witness_reloads_its_certificate(cluster):
     authority = Authority()
     old, new = (authority.issue("127.0.0.1", "IP:127.0.0.1", file=name) for name in ("old", "new"))
-    with Duo(cluster, **by_tls(old, authority)) as duo:
+    with WitnessTrio(cluster, **by_tls(old, authority)) as duo:
         duo.wait_for_leader()
         assert "SSL configuration" in reload(duo.witness, 3, ssl_cert=new.certificate)
         reload(duo.witness, ssl_key=new.key)

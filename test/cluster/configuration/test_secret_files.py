@@ -13,7 +13,7 @@ import harness
 from certificates import Authority
 from gate import Gate
 from secret_volume import served_certificate
-from test_witness import Duo
+from test_witness import WitnessTrio
 from web import Web
 
 STANDBYS = 1
@@ -191,7 +191,7 @@ def test_a_witness_joins_with_its_renewed_certificate(cluster):
     good = cluster.authority.issue("member", "IP:127.0.0.1")
     expired = cluster.authority.issue("witness", "IP:127.0.0.1", expired=True)
     own = tuple({"ssl_cert": each.certificate, "ssl_key": each.key} for each in (good, good, expired))
-    with Duo(cluster, secret_check_period=1, wd_ssl="on", ssl_ca_cert=cluster.authority.root, own=own) as duo:
+    with WitnessTrio(cluster, secret_check_period=1, wd_ssl="on", ssl_ca_cert=cluster.authority.root, own=own) as duo:
         with expect_log(duo.witness, RELOAD_MESSAGE):
             cluster.authority.issue("witness", "IP:127.0.0.1")
         duo.wait_for_leader()

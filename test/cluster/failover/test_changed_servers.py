@@ -6,7 +6,7 @@ import re
 import harness
 from scenario import PCP_DONE, is_standby, kill, prepared, row_count, scenario, stop_streaming, wait_for_sender
 from test_names import hanging_names
-from test_watchdog_record import OperatedTrio
+from test_watchdog_record import AdminTrio
 
 LSN_QUERY = "SELECT (pg_current_wal_lsn() - '0/0')::bigint"
 
@@ -78,8 +78,8 @@ def test_a_watchdog_detaches_no_other_server_in_place_of_one_that_is_removed():
     with prepared(harness.Cluster(2)) as cluster:
         primary, removed, other = cluster.servers
         (cluster.directory / "db.moves").write_text("127.0.0.1")
-        with OperatedTrio(cluster, cluster_manager="none", preloads=hanging_names(),
-                          environment={"PGTORII_NAMES": str(cluster.directory)}) as trio:
+        with AdminTrio(cluster, cluster_manager="none", preloads=hanging_names(),
+                       environment={"PGTORII_NAMES": str(cluster.directory)}) as trio:
             for servers in ((removed, primary, other), (primary, other)):
                 for gate in trio.gates:
                     gate.crash()

@@ -10,7 +10,7 @@ from restarts import Restarts
 from scenario import PCP_DONE, PROMOTE_COMMAND, AdminGate, is_standby, kill, prepared, row_count, wait_for_sender
 from test_switchover import stream_through_slot
 from test_watchdog import writes
-from test_watchdog_record import OperatedTrio
+from test_watchdog_record import AdminTrio
 
 
 @contextlib.contextmanager
@@ -178,7 +178,7 @@ def test_scripts_promote_and_repoint_only_the_other_standbys():
 
 def test_the_next_watchdog_leader_completes_the_switchover():
     with prepared(harness.Cluster(1)) as cluster, Restarts(cluster) as restarts, \
-            OperatedTrio(cluster, restart_command=restarts.command) as trio:
+            AdminTrio(cluster, restart_command=restarts.command) as trio:
         leader = trio.wait_for_leader()
         writes(leader, 1)
         restarts.while_stopped = leader.crash

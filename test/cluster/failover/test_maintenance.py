@@ -5,7 +5,7 @@ from scenario import PCP_DONE, is_standby, kill, prepared, row_count, scenario, 
 from test_lost_writes import run_program
 from test_switchover import check_command_output
 from test_watchdog import writes
-from test_watchdog_record import OperatedTrio
+from test_watchdog_record import AdminTrio
 from web import Web
 
 
@@ -37,7 +37,7 @@ def test_a_pause_is_shown_survives_restarts_and_leaves_promotion_to_the_administ
 
 
 def test_a_pause_holds_for_the_next_watchdog_leader():
-    with prepared(harness.Cluster(1)) as cluster, OperatedTrio(cluster) as trio:
+    with prepared(harness.Cluster(1)) as cluster, AdminTrio(cluster) as trio:
         leader = trio.wait_for_leader()
         writes(leader, 1)
         others = trio.others(leader)

@@ -17,7 +17,7 @@ from gate import Gate
 from restarts import Restarts
 from run import Skip
 from scenario import PCP_DONE, AdminGate, is_standby, prepared, row_count, scenario
-from test_witness import Duo
+from test_witness import WitnessTrio
 from web import Web
 
 STANDBYS = 1
@@ -225,7 +225,7 @@ def test_only_a_transaction_that_begins_during_a_switchover_holds_clients():
 
 def test_a_switchover_sees_the_sessions_of_other_watchdog_nodes():
     with prepared(harness.Cluster(1)) as cluster, Restarts(cluster) as restarts, \
-            Duo(cluster, num_init_children=40, restart_command=restarts.command) as duo, \
+            WitnessTrio(cluster, num_init_children=40, restart_command=restarts.command) as duo, \
             contextlib.ExitStack() as stack:
         leader = duo.wait_for_leader()
         follower, = duo.others(leader, duo.witness)

@@ -14,7 +14,7 @@ import harness
 from verdict_forms import CUSTOM_SETTING, DEFINER, PATH
 from verdict_observer import SESSION_STATE, Observation, Observer
 from verdict_schemas import Chain, Generator, script_of
-from verdicts import Verdict, effects_gate, unknown_shares, verdict_of
+from verdicts import PredictedEffects, proxy_with_effect_analysis, unknown_shares, verdict_of
 
 STANDBYS = 0
 SCHEMA_COUNT = int(os.environ.get("PGTORII_SCHEMAS", 300))
@@ -32,7 +32,7 @@ def prepare(cluster):
                 f"GRANT ALL ON DATABASE postgres TO {USER}; ALTER ROLE {USER} SET search_path = {PATH}")
 
 
-def print_finding(seed: int, chain: Chain, verdict: Verdict, seen: Observation) -> None:
+def print_finding(seed: int, chain: Chain, verdict: PredictedEffects, seen: Observation) -> None:
     print(f"seed {seed}: missed {', '.join(verdict.misses(seen))} [{' > '.join(chain.links)}]")
     lines = [*chain.definitions, f"statement: {chain.use}", f"verdict: {verdict}"]
     if seen.error:
@@ -52,7 +52,7 @@ def check_variety(observations: list[Observation]) -> None:
         assert counts["errors"] < len(observations) / 20
 
 
-def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
+def run_batch(cluster, gate, seeds: range) -> list[tuple[PredictedEffects, Observation]]:
     results = []
     with (gate.session(user=USER) as author, gate.session(user=USER) as client,
           cluster.primary.session(user=USER) as direct, cluster.primary.session() as superuser):
@@ -77,7 +77,7 @@ def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
 
 def test_verdicts_cover_observed_effects(cluster):
     seeds = range(FIRST_SEED, FIRST_SEED + SCHEMA_COUNT)
-    with effects_gate(cluster) as gate:
+    with proxy_with_effect_analysis(cluster) as gate:
         results = [each for i in range(0, SCHEMA_COUNT, SCHEMAS_PER_BATCH)
                    for each in run_batch(cluster, gate, seeds[i:i + SCHEMAS_PER_BATCH])]
     print("all statements:", unknown_shares([verdict for verdict, _ in results]))

@@ -10,7 +10,7 @@ import wire
 from mounts import mounted
 from scenario import PROMOTE_COMMAND, AdminGate, is_standby, prepared, scenario
 from test_watchdog import writes
-from test_watchdog_record import OperatedTrio
+from test_watchdog_record import AdminTrio
 
 TEST_LIMIT = 180  # seconds
 FILE_MAP = "global/pg_filenode.map"  # every login reads it
@@ -83,7 +83,7 @@ def test_a_primary_that_cannot_read_its_files_is_replaced():
 
 
 def test_watchdog_nodes_vote_against_a_broken_primary():
-    with prepared(harness.Cluster(1)) as cluster, OperatedTrio(cluster) as trio:
+    with prepared(harness.Cluster(1)) as cluster, AdminTrio(cluster) as trio:
         writes(trio.wait_for_leader(), 1)
         (cluster.primary.directory / FILE_MAP).unlink()
         for gate in trio.gates:

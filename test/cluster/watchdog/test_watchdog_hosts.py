@@ -46,7 +46,7 @@ def prepare(cluster: HostedCluster) -> None:
     cluster.run(SCHEMA)
 
 
-class World:
+class WatchdogUnderLoad:
     """Runs the watchdog and the writers during a `with` block.
 
     On exit, it checks that no acknowledged write is missing, and that two hosts never held the virtual IP at once.
@@ -73,13 +73,13 @@ class World:
     def __exit__(self, failure, *rest):
         try:
             if failure is None:
-                self._judge()
+                self._check_invariants()
         except BaseException as found:
             self._resources.__exit__(type(found), found, found.__traceback__)
             raise
         self._resources.__exit__(failure, *rest)
 
-    def _judge(self) -> None:
+    def _check_invariants(self) -> None:
         self.writers.stop()
         shared = self.watch.shared
         assert not shared, f"two hosts had the address {len(shared)} times: {shared[:3]}"
@@ -113,7 +113,7 @@ def test_the_address_watch_detects_two_holders_of_the_virtual_ip():
 
 
 def test_writes_resume_after_the_leader_and_then_all_nodes_are_killed(cluster):
-    with World(cluster) as world:
+    with WatchdogUnderLoad(cluster) as world:
         with world.fault():
             harness.kill_tree(world.leader.process)
             world.assert_held_by(world.trio.wait_for_leader())
@@ -126,7 +126,7 @@ def test_writes_resume_after_the_leader_and_then_all_nodes_are_killed(cluster):
 
 
 def test_only_a_long_stall_replaces_the_leader(cluster):
-    with World(cluster) as world:
+    with WatchdogUnderLoad(cluster) as world:
         with world.fault(), harness.stalled(world.leader.process.pid):
             time.sleep(1)
         assert world.trio.wait_for_leader() is world.leader, "a stall of one second must cause no election"
@@ -138,7 +138,7 @@ def test_only_a_long_stall_replaces_the_leader(cluster):
 
 
 def test_a_partitioned_leader_is_replaced_and_refuses_writes(cluster):
-    with World(cluster, failover_hold_timeout=1) as world:
+    with WatchdogUnderLoad(cluster, failover_hold_timeout=1) as world:
         lost = world.leader
         # Clients and servers can still reach the old leader.
         with world.fault():
@@ -157,7 +157,7 @@ def test_a_partitioned_leader_is_replaced_and_refuses_writes(cluster):
 
 
 def test_one_host_that_cannot_reach_the_primary_causes_no_failover(cluster):
-    with World(cluster) as world:
+    with WatchdogUnderLoad(cluster) as world:
         other = world.trio.others(world.leader)[0]
         primary = world.lan["server0"]
         with world.fault():
@@ -176,14 +176,14 @@ def test_one_host_that_cannot_reach_the_primary_causes_no_failover(cluster):
 def test_writes_resume_after_leader_and_primary_fail_at_once():
     with make_cluster() as cluster:
         prepare(cluster)
-        with World(cluster) as world, world.fault():
+        with WatchdogUnderLoad(cluster) as world, world.fault():
             harness.kill_tree(world.leader.process)
             cluster.primary.stop(signal.SIGKILL)
             world.trio.wait_for_leader()
 
 
 def test_a_leader_is_elected_over_a_slow_network(cluster):
-    with World(cluster) as world:
+    with WatchdogUnderLoad(cluster) as world:
         for gate in world.trio.gates:
             world.lan.slow(gate.host, 50, 50)
         with world.fault():

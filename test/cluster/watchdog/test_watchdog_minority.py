@@ -8,7 +8,7 @@ from scenario import PCP_DONE, is_standby, kill, prepared
 from test_lost_writes import run_program
 from test_outage_reasons import INSERT, LONG_TIMEOUT
 from test_watchdog import watchdog_rows, writes
-from test_watchdog_record import OperatedTrio
+from test_watchdog_record import AdminTrio
 from web import Web
 
 SERVE_ALONE = "/api/watchdog/serve-alone"
@@ -22,7 +22,7 @@ def expect_no_quorum(gate) -> None:
 
 def test_a_lone_node_explains_itself_and_serves_on_request_until_there_is_a_quorum():
     with (prepared(harness.Cluster(1)) as cluster,
-          OperatedTrio(cluster, failover_hold_timeout=LONG_TIMEOUT, failover_when_quorum_exists="off") as trio):
+          AdminTrio(cluster, failover_hold_timeout=LONG_TIMEOUT, failover_when_quorum_exists="off") as trio):
         lone = trio.wait_for_leader()
         others = trio.others(lone)
         writes(lone, 1)
@@ -47,7 +47,7 @@ def test_a_lone_node_explains_itself_and_serves_on_request_until_there_is_a_quor
 
 
 def test_a_new_lone_node_promotes_nothing_and_stops_at_a_promotion_by_others():
-    with prepared(harness.Cluster(1)) as cluster, OperatedTrio(cluster) as trio:
+    with prepared(harness.Cluster(1)) as cluster, AdminTrio(cluster) as trio:
         lone = trio.gates[0]
         for gate in trio.gates:
             gate.crash()
@@ -69,7 +69,7 @@ def test_a_new_lone_node_promotes_nothing_and_stops_at_a_promotion_by_others():
 def test_a_primary_that_only_the_leader_reaches_is_replaced_if_that_is_possible():
     with prepared(harness.Cluster(1)) as cluster, contextlib.ExitStack() as stack:
         relays = [stack.enter_context(Relay(target=cluster.primary.port)) for _ in range(3)]
-        trio = stack.enter_context(OperatedTrio(cluster, own=tuple({"backend_port0": each.port} for each in relays)))
+        trio = stack.enter_context(AdminTrio(cluster, own=tuple({"backend_port0": each.port} for each in relays)))
         leader = trio.wait_for_leader()
         writes(leader, 1)
         assert Web(leader).post("/api/failover/pause").status == 200

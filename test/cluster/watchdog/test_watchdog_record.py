@@ -17,7 +17,7 @@ from test_watchdog import Trio, writes
 OLD_STATE_FILES = Path(__file__).with_name("earlier_files")
 
 
-class OperatedTrio(Trio):
+class AdminTrio(Trio):
     """Three watchdog nodes with helpers for PCP commands and status queries."""
 
     def make_proxy(self, number: int, cluster: harness.Cluster, **settings) -> AdminGate:
@@ -25,7 +25,7 @@ class OperatedTrio(Trio):
 
 
 def test_every_node_shows_a_failover_that_is_blocked_after_a_power_cut():
-    with prepared(harness.Cluster(2), "standby1") as cluster, OperatedTrio(cluster) as trio:
+    with prepared(harness.Cluster(2), "standby1") as cluster, AdminTrio(cluster) as trio:
         cluster.servers[2].stop()
         writes(trio.wait_for_leader(), 1)
         for gate in trio.gates:
@@ -46,7 +46,7 @@ def test_every_node_shows_a_failover_that_is_blocked_after_a_power_cut():
 
 def test_a_lost_standby_waits_for_attach_or_auto_failback():
     with prepared(harness.Cluster(1)) as cluster, \
-            OperatedTrio(cluster, auto_promote="off", failover_command=PROMOTE_COMMAND) as trio:
+            AdminTrio(cluster, auto_promote="off", failover_command=PROMOTE_COMMAND) as trio:
         leader, standby = trio.wait_for_leader(), cluster.servers[1]
         writes(leader, 1)
         standby.stop()
@@ -65,7 +65,7 @@ def test_a_lost_standby_waits_for_attach_or_auto_failback():
 
 
 def test_a_detach_without_a_quorum_applies_locally_and_later_on_all_nodes():
-    with prepared(harness.Cluster(2)) as cluster, OperatedTrio(cluster) as trio:
+    with prepared(harness.Cluster(2)) as cluster, AdminTrio(cluster) as trio:
         last = trio.wait_for_leader()
         writes(last, 1)
         others = trio.others(last)
@@ -81,8 +81,8 @@ def test_a_detach_without_a_quorum_applies_locally_and_later_on_all_nodes():
 
 def test_raw_mode_runs_the_script_when_leader_and_main_node_die_together():
     with prepared(harness.Cluster(1)) as cluster, \
-            OperatedTrio(cluster, backend_clustering_mode="raw",
-                         failover_command=PROMOTE_COMMAND.partition("|| ")[2]) as trio:
+            AdminTrio(cluster, backend_clustering_mode="raw",
+                      failover_command=PROMOTE_COMMAND.partition("|| ")[2]) as trio:
         leader = trio.wait_for_leader()
         leader.until_probed(cluster.primary, 6)
         leader.crash()
@@ -153,7 +153,7 @@ def test_a_watchdog_is_upgraded_one_node_after_the_other():
 
 
 def test_commands_without_a_quorum_change_no_primary_later():
-    with prepared(harness.Cluster(2)) as cluster, OperatedTrio(cluster) as trio:
+    with prepared(harness.Cluster(2)) as cluster, AdminTrio(cluster) as trio:
         alone = trio.wait_for_leader()
         writes(alone, 1)
         others = trio.others(alone)

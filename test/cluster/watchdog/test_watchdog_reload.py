@@ -2,11 +2,11 @@
 
 import harness
 from test_reload import backend, node_ids
-from test_watchdog_hosts import World, make_cluster, prepare  # noqa: F401
+from test_watchdog_hosts import WatchdogUnderLoad, make_cluster, prepare  # noqa: F401
 
 
 def test_backends_and_the_key_change_node_by_node(cluster):
-    with World(cluster) as world:
+    with WatchdogUnderLoad(cluster) as world:
         leader, trio = world.leader, world.trio
         gates = [leader, *trio.others(leader)]
         since = leader.log.mark()

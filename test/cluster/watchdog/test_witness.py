@@ -14,7 +14,7 @@ STANDBYS = 1
 WITNESS_NODE = 2
 
 
-class Duo(Trio):
+class WitnessTrio(Trio):
     """A watchdog of three nodes. The last is a witness: it votes, but serves no clients."""
 
     def __init__(self, cluster: harness.Cluster, **settings):
@@ -40,7 +40,7 @@ def ask(gate: Gate, letter: str, option: str) -> tuple[str, list[str]]:
 
 def test_a_witness_votes_and_never_leads(cluster):
     cluster.run("CREATE TABLE IF NOT EXISTS t (i int)")
-    with Duo(cluster) as watchdog:
+    with WitnessTrio(cluster) as watchdog:
         mark = watchdog.witness.log.mark()
         first = watchdog.wait_for_leader()
         for _ in range(2):  # kills each of the two nodes once
@@ -55,7 +55,7 @@ def test_a_witness_votes_and_never_leads(cluster):
 
 
 def test_a_witness_is_shown_as_a_member_and_opens_no_port_for_clients(cluster):
-    with Duo(cluster) as watchdog:
+    with WitnessTrio(cluster) as watchdog:
         leader = watchdog.wait_for_leader()
         rows = [row for row in watchdog_rows(leader) if row[0] == str(WITNESS_NODE)]
         assert [(row[5], row[8]) for row in rows] == [("STANDBY", "true")], rows
@@ -67,7 +67,7 @@ def test_a_witness_is_shown_as_a_member_and_opens_no_port_for_clients(cluster):
 
 
 def test_a_witness_answers_administrators(cluster):
-    with Duo(cluster) as watchdog:
+    with WitnessTrio(cluster) as watchdog:
         watchdog.wait_for_leader()
         witness = watchdog.witness
         assert ask(witness, "Z", "l") == ("z", ["CommandComplete"])
@@ -99,7 +99,7 @@ def test_a_witness_needs_a_watchdog(cluster):
 def test_the_last_of_two_with_the_witness_replaces_the_primary():
     with harness.Cluster(1) as cluster:
         cluster.run("CREATE TABLE t (i int)")
-        with Duo(cluster) as watchdog:
+        with WitnessTrio(cluster) as watchdog:
             leader = watchdog.wait_for_leader()
             writes(leader, 1)
             harness.kill_tree(leader.process)
@@ -112,7 +112,7 @@ def test_the_last_of_two_with_the_witness_replaces_the_primary():
 # Cluster-wide commands ------------------------------------------------------------------------------------------------
 
 def test_a_reload_reaches_all_members(cluster):
-    with Duo(cluster) as watchdog:
+    with WitnessTrio(cluster) as watchdog:
         watchdog.wait_for_leader()
         marks = [gate.log.mark() for gate in watchdog.gates]
         assert ask(watchdog.gates[1], "Z", "c") == ("z", ["CommandComplete"])
@@ -137,7 +137,7 @@ def test_a_node_that_refuses_a_cluster_wide_command_is_reported(cluster):
 
 def test_a_cluster_wide_smart_stop_lets_the_last_client_finish_writing(cluster):
     cluster.run("CREATE TABLE IF NOT EXISTS t (i int)")
-    with Duo(cluster) as watchdog:
+    with WitnessTrio(cluster) as watchdog:
         receiver = watchdog.wait_for_leader()
         writes(receiver, 1)
         with receiver.session() as last:
