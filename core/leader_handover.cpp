@@ -156,7 +156,8 @@ awaitable<ha::outcome> leader_handover::hand_over()
     co_await pause();  // the reply to the handover command may need the virtual IP
     const bool is_local = has_virtual_ip();
     const auto settings = process_.gate.settings();
-    // Behind NAT, the virtual IP is not a local address, so any session may be using it.
+    // Commands may move an address that NAT translates before it reaches this host. Any session may
+    // be using such an address.
     if (is_local)
         co_await wait_for_transactions(address_);
     else if (!settings->delegate_ip.empty() || !settings->wd_escalation_command.empty())

@@ -167,7 +167,7 @@ awaitable<outcome> reload_config(core::operations& proxy, bool is_cluster_wide, 
 awaitable<outcome> list_processes(core::operations& proxy, const pcp_request& command,
                                   std::string& out)
 {
-    // Stays empty on a witness, a watchdog node that only votes.
+    // Stays empty on a witness, a watchdog node that only votes and has no sessions.
     std::optional<core::census> snapshot{std::in_place};
     if (proxy.cluster()) snapshot = co_await proxy.cluster()->list_sessions();
     if (!snapshot) {

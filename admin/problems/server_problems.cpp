@@ -17,7 +17,8 @@ namespace {
 
 using server_list = std::vector<const ha::server_evidence*>;
 
-/// Whether a switchover has made this former primary read-only.
+/// Whether the server has the read-only setting that a failover or switchover gives the old
+/// primary.
 bool is_fenced(const ha::server_evidence& server)
 {
     return server.facts.fenced_timeline != 0;

@@ -51,7 +51,7 @@ std::string with_settings(std::string_view text,
 std::string expand_archive_command(std::string_view text, std::string_view path);
 
 enum class data_condition : std::uint8_t {
-    intact,     ///< The data files are usable. Configuration files may be missing.
+    intact,     ///< The data files are usable. Others, such as configuration, may be missing.
     rewinding,  ///< pg_rewind may have changed some data files.
     unusable,   ///< Only a base backup can repair the data.
 };

@@ -24,7 +24,7 @@ enum class residue : std::uint8_t {
     permanent_state,   ///< State that outlives DISCARD ALL, such as dblink connections.
     read_transaction,  ///< A standby has joined the session's transaction.
     unknown_state,     ///< Untracked state is possible, until a session state check.
-    /// State that ties the session to this connection until the next state check.
+    /// State that may have arisen since the last state check. It pins the session.
     pinning_state,
     names_by_code,      ///< User code may have defined custom settings.
     names_by_triggers,  ///< Triggers unknown to the catalog cache may have defined some.

@@ -16,7 +16,8 @@ namespace pgtorii::ha {
 
 agreed_state with_record(agreed_state state, const cluster_record& record);
 
-/// Extracts the cluster record. If `state` has none, builds a minimal one from the older fields.
+/// Extracts the cluster record. If `state` has none, builds one without a history from the older
+/// fields.
 cluster_record record_of(const agreed_state& state);
 
 /// Applies the detached nodes of agreed_state::servers, which every version keeps current.

@@ -56,7 +56,8 @@ private:
     std::vector<discovered_node> nodes_;  // as last passed to the monitor
     dns_source dns_;
     query_source query_;
-    std::uint32_t query_generation_ = 0;  // when the primary's changes, the query reconnects
+    // The primary's connection generation. The query reconnects when it changes.
+    std::uint32_t query_generation_ = 0;
     std::string failure_;
     bool is_paused_ = false;
     runtime::timer wake_;

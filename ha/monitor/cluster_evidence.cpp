@@ -80,8 +80,8 @@ void cluster_state::close_old_connections(record& node, std::optional<std::uint3
     node.generation = ++node.generation_max;
     node.generation_min = std::max(node.generation_min, kept.value_or(node.generation));
     if (!node.config.always_primary) return;
-    // Close the other nodes' connections too: through a reader endpoint they may lead to the new
-    // primary, or to the former one.
+    // Close the other configured nodes' connections too: through a reader endpoint they may lead to
+    // the new primary, or to the former one.
     for (auto& other : records_) {
         if (&other != &node && !other.config.is_discovered)
             other.generation_min = other.generation = ++other.generation_max;

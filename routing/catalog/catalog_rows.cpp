@@ -96,7 +96,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& out)
     return bytes + finish_code(out.code);
 }
 
-/// Derives a foreign key's action from the name of its trigger on the referenced table, such as
+/// Derives a foreign key's action from its trigger function on the referenced table, such as
 /// "RI_FKey_cascade_del".
 void add_foreign_key(const catalog_row& row, writes_entry& out)
 {

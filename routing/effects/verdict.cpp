@@ -239,7 +239,7 @@ verdict verdict_of_utility(const statement_facts& facts, const catalog_facts* ca
 }
 
 /// VACUUM, ANALYZE and the like leave no session state: PostgreSQL restores the settings after
-/// running the expressions of indexes and statistics.
+/// running the expressions of indexes and statistics. REINDEX may fire an event trigger, though.
 verdict verdict_of_maintenance(const statement_facts& facts, const catalog_facts* catalog)
 {
     verdict found{.state = 0, .doubt = doubt::none};

@@ -61,8 +61,8 @@ constexpr std::string_view changed_settings =
     " name OPERATOR(pg_catalog.!~) "
     " '^(application_name|transaction_(isolation|read_only|deferrable))$'";
 
-/// The second and third lines of the state query. The placeholder takes changed_settings and the
-/// query for custom settings.
+/// Yields lines two and three of the state query's result. The placeholder takes changed_settings
+/// and the query for custom settings.
 constexpr std::string_view settings_and_names =
     " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
     " pg_catalog.concat_ws(E'\\x01', session_user, current_user{})"
@@ -238,7 +238,7 @@ task<check_result> check_all_state(state_check_access session, server_link& link
     const bool is_standby = link.residue.has(residue::unknown_state)
                                 ? link.residue.has_unknown_standby_state()
                                 : link.node() != session.lease().main_node();
-    // A standby has no unlisted settings: code that is seen to call set_config() goes to the
+    // Assume no unlisted settings on a standby: code that is seen to call set_config() goes to the
     // primary.
     const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
     const auto query = full_state_query(session.record(), *custom);

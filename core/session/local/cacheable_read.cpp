@@ -233,7 +233,7 @@ std::string_view cache_key_of(analysis_access session, const cacheable_read& rea
     const auto& pool = *client.pool;
     cache_key key{client.home.cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key);
-    // The key includes the catalog version of the read's objects. A read that is cached by a hint
+    // The key includes the catalog version of the read's objects. A read that is cached by force
     // may also depend on objects that it does not name.
     const auto* const catalog = facts_of(session, *read.facts);
     if (!catalog) return "";

@@ -15,8 +15,8 @@ inline bool lacks_primary_run(const client& client, const lease& lease, const se
            client.home.loop.now() >= link.next_run_query_at;
 }
 
-/// Parses the identity of the primary's run (since its last start) from the result of the last
-/// internal query. Returns nullopt if that failed.
+/// Parses the identity of the primary's run (since its last start or promotion) from the result of
+/// the last internal query. Returns nullopt if that failed.
 std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link);
 
 /// Queries the primary's run and stores it in `link`, or logs why commits cannot be resolved.

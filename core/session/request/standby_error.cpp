@@ -12,7 +12,7 @@ struct error_source {
     std::string_view routine_prefix;
 };
 
-/// Errors that only a standby raises. Source: PostgreSQL, the errors that depend on
+/// Errors by which a standby refuses a statement. Source: PostgreSQL, the errors that depend on
 /// RecoveryInProgress().
 constexpr auto recovery_refusals = std::to_array<error_source>({
     {"25006", ""},
