@@ -51,7 +51,7 @@ class Source:
             elif name.endswith("CMakeLists.txt"):
                 self._references[name] = {module for module in support if module in text}
         self._python_hash = hash_files(modules | support)
-        # The list of modules counts too, because a part that has passed would not run a new one.
+        # Hash the module names too: otherwise a part of test/run that has passed would never run a new module.
         self.shared_hash = hash_files(self._with_dependencies(files - modules - support),
                                       prefix=" ".join(sorted(modules)))
         self._module_hashes = [(stems[name].removeprefix("test"), hash_files(self._with_dependencies({name})))

@@ -113,7 +113,7 @@ void add_clients(metrics_page& page, const core::operations& proxy)
         page.add({{"result", name}}, stats.count_of(core::cancel_result{i++}));
     page.begin("pgtorii_proxy_headers_total", "counter", "PROXY protocol headers, by result.");
     for (std::uint8_t i = 0; const std::string_view name : core::proxy_result_names)
-        page.add({{"result", name}}, stats.count_of(core::proxy_result{i++}));
+        page.add({{"result", name}}, stats.count_of(core::proxy_header_result{i++}));
     const auto connections = proxy.cluster()->count_links();
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
     page.add({}, std::uint64_t{connections.waiting_sessions});

@@ -16,8 +16,9 @@ login_attempts::login_attempts(request options, clock::time_point now)
     // Try again to read defaults that were denied, since the privileges may have been granted.
     if (!known_.defaults && known_.seen_at < now - std::chrono::minutes{1}) known_ = {};
     plan(now);
-    // The servers behind a reader endpoint have loaded their configuration at different times,
-    // which looks like a reload. Listing all defaults at once saves a second login.
+    // A login that detects a reload is repeated to read the defaults. The servers behind a reader
+    // endpoint have different load times, which look like repeated reloads. So after a recent
+    // reload, read the defaults in the first login.
     must_list_values_ |= !is_restoring() && known_.reloaded_at > now - std::chrono::minutes{1};
 }
 

@@ -96,7 +96,7 @@ std::uint64_t session_stats::count_of(cancel_result what) const
     return sum;
 }
 
-std::uint64_t session_stats::count_of(proxy_result what) const
+std::uint64_t session_stats::count_of(proxy_header_result what) const
 {
     std::uint64_t sum = 0;
     for (const auto& each : workers_) sum += each->of(what).get();

@@ -36,7 +36,7 @@ inline constexpr std::array cancel_result_names{"local", "forwarded", "unknown",
                                                 "throttled"};
 
 /// The outcome of reading the PROXY protocol header of a connection.
-enum class proxy_result : std::uint8_t { proxied, local, missing, invalid, unexpected };
+enum class proxy_header_result : std::uint8_t { proxied, local, missing, invalid, unexpected };
 inline constexpr std::array proxy_result_names{"proxied", "local", "missing", "invalid",
                                                "unexpected"};
 
@@ -64,7 +64,10 @@ struct alignas(64) worker_stats {
     {
         return cancel_requests[static_cast<std::size_t>(what)];
     }
-    relaxed_counter& of(proxy_result what) { return proxy_headers[static_cast<std::size_t>(what)]; }
+    relaxed_counter& of(proxy_header_result what)
+    {
+        return proxy_headers[static_cast<std::size_t>(what)];
+    }
     relaxed_counter& of(session_activity what) { return sessions[static_cast<std::size_t>(what)]; }
 };
 
@@ -150,7 +153,7 @@ public:
     std::uint64_t commit_count(commit_outcome outcome) const;
     std::uint64_t rejected_count(client_limit limit) const;
     std::uint64_t count_of(cancel_result what) const;
-    std::uint64_t count_of(proxy_result what) const;
+    std::uint64_t count_of(proxy_header_result what) const;
     /// The result is sorted by name.
     std::vector<database_counts> databases() const;
     /// The result is sorted by database and user.

@@ -77,7 +77,7 @@ void pin_for_unknown_effects(pinning_access session, doubt cause)
         routing::is_unlikely(cause) ||
         (cause == doubt::unparsed && is_trusted(session.client(), doubt::function));
     pin(session, is_long ? "a text longer than long_statement_size_max" : pin_reason_for(cause),
-        uses_state_check ? pin_end::audit : pin_end_for_unknown_code(session.client()));
+        uses_state_check ? pin_end::audit : unpin_condition_for_unknown_function(session.client()));
 }
 
 /// Records that the connection may have settings that the session has not recorded.
@@ -196,7 +196,7 @@ void pin(pinning_access session, const char* reason, pin_end until, std::uint8_t
     session.pinning().pin(reason, until, state_kinds);
 }
 
-pin_end pin_end_for_unknown_code(const client& client)
+pin_end unpin_condition_for_unknown_function(const client& client)
 {
     const bool uses_state_check =
         client.settings->pin_unknown_functions == config::unknown_function_policy::audit;
@@ -207,7 +207,7 @@ void pin_if_tracker_pinned(pinning_access session)
 {
     if (!session.pinning().is_pinned() && session.record().tracker.is_pinned())
         pin(session, "a statement that may have any effect",
-            pin_end_for_unknown_code(session.client()));
+            unpin_condition_for_unknown_function(session.client()));
 }
 
 void show_read_pin(const client& client, const session_record& record, pinning& pinning)
@@ -487,9 +487,10 @@ void pin_for_completed(pinning_access session, const server_link& link,
         cause{facts.holds_cursor, "a cursor WITH HOLD", pinning::held_cursors},
         cause{facts.effects_unknown, "a statement that may have any effect", pinning::anything}};
     const bool is_permanent = facts.kind == statement_kind::load;
-    const auto until = is_permanent            ? pin_end::discard
-                       : facts.effects_unknown ? pin_end_for_unknown_code(session.client())
-                                               : pin_end::audit;
+    const auto until = is_permanent ? pin_end::discard
+                       : facts.effects_unknown
+                           ? unpin_condition_for_unknown_function(session.client())
+                           : pin_end::audit;
     bool is_first = true;
     for (const auto& each : causes) {
         if (!each.applies) continue;

@@ -17,7 +17,7 @@ using pin_end = pinning::pin_end;
 void pin(pinning_access session, const char* reason, pin_end until = pin_end::discard,
          std::uint8_t state_kinds = pinning::anything);
 /// Returns what ends a pin for unknown code, according to pin_unknown_functions.
-pin_end pin_end_for_unknown_code(const client& client);
+pin_end unpin_condition_for_unknown_function(const client& client);
 /// Pins the session to its connections if its routing::session_tracker has found that an unknown
 /// statement may have run.
 void pin_if_tracker_pinned(pinning_access session);

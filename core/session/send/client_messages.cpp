@@ -340,9 +340,9 @@ void read_long_text(send_access session, std::span<const std::byte> part)
     scan.reset();
     constexpr auto why = "a text longer than long_statement_size_max";
     if (is_plain)
-        return pin(
-            session, why,
-            pin_end_for_unknown_code(session.client()));  // it may call functions or fire triggers
+        return pin(session, why,
+                   unpin_condition_for_unknown_function(
+                       session.client()));  // it may call functions or fire triggers
     session.record().tracker.pin();
     pin(session, why);
 }

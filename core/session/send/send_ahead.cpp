@@ -163,7 +163,8 @@ bool has_only_own_custom_settings(inspection_access session, const server_link& 
            link.custom_names.statement_for(own).empty();
 }
 
-/// Returns true if the extended request runs `work.facts` once, and creates nothing with a name.
+/// Returns true if the extended-protocol request executes only the statement that `work.facts`
+/// describes, once, and creates no named statement or portal.
 bool runs_one_statement(const unit_at_work& work)
 {
     if (work.way.is_single_statement) return true;

@@ -24,7 +24,7 @@ constexpr std::array consent{std::byte{'S'}};
 void refuse_packet(client& client, const protocol::startup_result& packet)
 {
     if (protocol::proxy_protocol_version(client.unread()) != 0)
-        client.home.figures.of(proxy_result::unexpected).add();
+        client.home.figures.of(proxy_header_result::unexpected).add();
     client.log(config::message_level::log,
                {.message = packet.error.message,
                 .detail = fmt::format("startup packet from host={} port={}", client.peer_name(),

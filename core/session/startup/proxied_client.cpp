@@ -33,7 +33,7 @@ runtime::task<header_status> read_proxy_header(client& client, client_wait& wait
     }
     if (header.what == kind::missing) co_return header_status::missing;
     if (header.what == kind::invalid) {
-        client.home.figures.of(proxy_result::invalid).add();
+        client.home.figures.of(proxy_header_result::invalid).add();
         client.log(config::message_level::log,
                    fmt::format("invalid PROXY protocol header: {}", header.error),
                    fmt::format("host={} port={}", client.peer_host, client.peer_port));
@@ -48,7 +48,8 @@ runtime::task<header_status> read_proxy_header(client& client, client_wait& wait
         client.note(event_client_in);  // input that did not fit into the buffer has no event
     }
     const bool has_address = header.what == kind::proxied;
-    client.home.figures.of(has_address ? proxy_result::proxied : proxy_result::local).add();
+    client.home.figures.of(has_address ? proxy_header_result::proxied : proxy_header_result::local)
+        .add();
     if (has_address) {
         client.peer_host = std::move(header.host);
         client.peer_port = header.port;
@@ -58,7 +59,7 @@ runtime::task<header_status> read_proxy_header(client& client, client_wait& wait
 
 void refuse_without_proxy_header(client& client)
 {
-    client.home.figures.of(proxy_result::missing).add();
+    client.home.figures.of(proxy_header_result::missing).add();
     client.log(config::message_level::log,
                {.message = protocol::proxy_header_required,
                 .detail = fmt::format("host={} port={}", client.peer_host, client.peer_port),

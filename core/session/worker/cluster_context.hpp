@@ -83,6 +83,8 @@ public:
     rules_ptr rules;
     paused_databases paused;
     routing::repair_memory remembered_writes;
+    /// What a server reports for a session that has only the tracked settings. A different report
+    /// means that a function has changed a setting.
     audited_settings expected_settings_cache;
     accepted_roles roles;
     failure_rates failures;
