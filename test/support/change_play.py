@@ -244,5 +244,7 @@ class Player:
         """Makes all servers plan again at the same step, since a pooled statement may be planned at any time."""
         if any("notes" in sql for session in self._sessions.values() for sql in session.statements):
             for server in self._servers:
-                server.run("ALTER FOREIGN DATA WRAPPER unused NO HANDLER", dbname=DATABASE)  # it takes no table lock
+                with wire.Wire(server.port).log_in(**ADMINISTRATOR) as direct:
+                    error = direct.query("ALTER FOREIGN DATA WRAPPER unused NO HANDLER").error  # it takes no table lock
+                assert error is None, error
             self._cluster.wait_for_replay()
