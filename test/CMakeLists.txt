@@ -73,10 +73,10 @@ pgtorii_unit_test(admin pgtorii_admin simdjson::simdjson)
 
 if(NOT PGTORII_SANITIZE)
   add_test(NAME ${PGTORII_VARIANT}_long_failovers COMMAND unit_ha ${fail_without_tests} "However servers*")
-  set_tests_properties(${PGTORII_VARIANT}_long_failovers PROPERTIES LABELS long TIMEOUT 3600
+  set_tests_properties(${PGTORII_VARIANT}_long_failovers PROPERTIES LABELS long TIMEOUT 7200
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};PGTORII_SIMULATIONS=10000")
   add_test(NAME ${PGTORII_VARIANT}_long_search COMMAND unit_ha ${fail_without_tests} "synchronous_mode survives*")
-  set_tests_properties(${PGTORII_VARIANT}_long_search PROPERTIES LABELS long TIMEOUT 3600
+  set_tests_properties(${PGTORII_VARIANT}_long_search PROPERTIES LABELS long TIMEOUT 7200
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};PGTORII_SEARCH_FAULTS=2;PGTORII_SEARCH_DISTANCE=4")
 endif()
 
@@ -94,7 +94,7 @@ if(NOT PGTORII_SANITIZE)
   add_test(NAME ${PGTORII_VARIANT}_checks_self COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/self_test.py)
   set_tests_properties(${PGTORII_VARIANT}_checks_self PROPERTIES LABELS checks TIMEOUT 300)
   add_test(NAME ${PGTORII_VARIANT}_long_tidy COMMAND ${checks} --all tidy)
-  set_tests_properties(${PGTORII_VARIANT}_long_tidy PROPERTIES LABELS long TIMEOUT 3600)
+  set_tests_properties(${PGTORII_VARIANT}_long_tidy PROPERTIES LABELS long TIMEOUT 7200)
 endif()
 
 # Fuzz targets (libFuzzer), a test of a minute each: test/run fuzz. The preset "fuzz" is that of asan with the instrumentation

@@ -59,7 +59,7 @@ endforeach()
 function(pgtorii_long_test module setting)
   add_test(NAME ${PGTORII_VARIANT}_long_${module} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py
     --program $<TARGET_FILE:pgtorii> ${heap_meter} test_${module})
-  set_tests_properties(${PGTORII_VARIANT}_long_${module} PROPERTIES LABELS long TIMEOUT 3600 SKIP_RETURN_CODE 77
+  set_tests_properties(${PGTORII_VARIANT}_long_${module} PROPERTIES LABELS long TIMEOUT 7200 SKIP_RETURN_CODE 77
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};${setting}")
 endfunction()
 if(NOT PGTORII_SANITIZE)

@@ -11,7 +11,8 @@ from installation import ROOT, BareRoot, CleanRoot, assert_serves, call, make_pa
 from run import Skip
 
 STANDBYS = 1
-TEST_LIMIT = 600  # the tests download a base system and compile pgtorii
+COMPILES_CLONE = os.environ.get("PGTORII_INSTALL") == "1"
+TEST_LIMIT = 6000 if COMPILES_CLONE else 600  # seconds; the other tests download a base system
 SYSTEMD_UNIT = "/usr/lib/systemd/system/pgtorii.service"
 
 
@@ -189,7 +190,7 @@ def test_the_package_serves_in_a_clean_root(cluster):
 
 
 def test_a_clone_installs_elsewhere(cluster):
-    if os.environ.get("PGTORII_INSTALL") != "1":
+    if not COMPILES_CLONE:
         raise harness.NotApplicable("PGTORII_INSTALL=1 compiles and installs a clone")
     if not (ROOT / ".git").exists():
         raise Skip("this is no clone itself")
