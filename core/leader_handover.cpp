@@ -212,8 +212,8 @@ awaitable<> leader_handover::disconnect_clients()
     auto limit = clock::now() + (old_count > 0 ? grace_period : steady_load_grace);
     do {
         co_await pause();  // a client may be on its way from the listen backlog to a worker
-    } while (!is_fast_shutdown() && clock::now() < limit &&
-             co_await signal_clients(event_finish) > 0);
+        if (is_fast_shutdown() || clock::now() >= limit) break;
+    } while (co_await signal_clients(event_finish) > 0);
     auto left = co_await signal_clients(event_end | event_stop);
     if (left > 0)
         log_handover(fmt::format("terminating {} at the virtual IP", counted(left, "session")));

@@ -82,7 +82,7 @@ endif()
 
 # Checks on the code itself: they need a configured build tree and nothing built, so that test/run begins with them.
 if(NOT PGTORII_SANITIZE)
-  foreach(check layering markdown_links parameters)
+  foreach(check conditional_awaits layering markdown_links parameters)
     add_test(NAME ${PGTORII_VARIANT}_checks_${check} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${check}.py)
     set_tests_properties(${PGTORII_VARIANT}_checks_${check} PROPERTIES LABELS checks)
   endforeach()

@@ -10,6 +10,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import conditional_awaits
+
 HERE = Path(__file__).resolve().parent
 FAULTY = "int* nothing()\n{\n    return 0;\n}\n"  # clang-tidy wants nullptr
 
@@ -139,6 +141,17 @@ class Runner(InDirectory):
         self.play("pass", "assert False, 'two\\nlines'")
         self.assertEqual((self.directory / "failed").read_text(),
                          "test_some.test_1: test_some.py:5: AssertionError: two lines\n")
+
+
+class ConditionalAwaits(unittest.TestCase):
+    def test_only_the_forms_that_gcc_miscompiles_are_reported(self):
+        unsafe = ("while (f() && @) {}", "do { f(); } while (a || !@);", "if (a) b = b && @;", "co_return a && @;",
+                  "auto x = max(a, b ? @ : 0);", "if (a && @ && b) f();", "if (f(a && @)) f();", "for (; a && @;) {}")
+        safe = ("if (a && !f(@)) co_return a || b;", "const bool x = (a || b) && @;", "while (@) {}",
+                "if (a && b) x = @;", 'f("?", @);')
+        for statement in unsafe + safe:
+            source = "task<> f()\n{\n" + statement.replace("@", "co_await g({1})") + "\n}"
+            self.assertEqual(list(conditional_awaits.unsafe_lines(source)), [3] * (statement in unsafe), statement)
 
 
 class Release(InDirectory):

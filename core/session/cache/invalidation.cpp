@@ -77,8 +77,8 @@ task<bool> refresh_facts(cache_access session, const std::vector<routing::query_
     }
     const auto until = session.home().loop.now() + session.client().settings->catalog_wait_timeout;
     for (const auto& each : texts) {
-        while (each && lacks_facts(session, each) &&
-               co_await wait_for_facts(session, each, until)) {
+        while (each && lacks_facts(session, each)) {
+            if (!co_await wait_for_facts(session, each, until)) break;
         }
     }
     co_return true;

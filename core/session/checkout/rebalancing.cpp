@@ -84,8 +84,8 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
         if (seen_lsn == 0 && old.sampled >= ticket && has_read_there) seen_lsn = old.lsn;
         const auto next = cluster.causal.progress_of(to);
         if (next.replayed >= ticket || (seen_lsn != 0 && next.lsn >= seen_lsn)) co_return true;
-    } while (cluster.loop.now() < until && !is_far_behind(cluster, to, from) &&
-             co_await wait_for_event(client, event_causal, until - cluster.loop.now()));
+        if (cluster.loop.now() >= until || is_far_behind(cluster, to, from)) break;
+    } while (co_await wait_for_event(client, event_causal, until - cluster.loop.now()));
     co_return false;
 }
 

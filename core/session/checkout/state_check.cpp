@@ -430,8 +430,10 @@ task<> check_session_state(state_check_access session)
                                   link.node() != lease.main_node() &&
                                   link.node() != session.pinning().state_node();
         if (is_untouched) continue;
-        worst = std::max(worst, checks_all ? co_await check_all_state(session, link)
-                                           : co_await check_pin_causes(session, link));
+        if (checks_all)
+            worst = std::max(worst, co_await check_all_state(session, link));
+        else
+            worst = std::max(worst, co_await check_pin_causes(session, link));
         if (worst == check_result::channels && !with_channels) with_channels = &link;
     }
     confirm_recorded_state(session);

@@ -163,8 +163,8 @@ task<commit_finding> resolve_on_primary(connection_access session, primary_run b
     const scoped_timeout timeout{client, client.settings->failover_hold_timeout};
     commit_finding found{commit_outcome::in_progress,
                          "No primary server was available before the wait ended."};
-    while (found.outcome == commit_outcome::in_progress &&
-           co_await lease.wait_for_primary(clock::time_point::max())) {
+    while (found.outcome == commit_outcome::in_progress) {
+        if (!co_await lease.wait_for_primary(clock::time_point::max())) break;
         // A new connection has no role or setting of any session.
         const int node = session.cluster().view->primary;
         if (auto* const old = lease.connection_to(node))

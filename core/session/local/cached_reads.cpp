@@ -250,8 +250,8 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
     do {
         cluster.add_causal_waiter(client.id);
         if (cluster.causal.has_replayed(recorded->node(), ticket)) recorded->awaited_ticket.reset();
-    } while (recorded->awaited_ticket && loop.now() < until &&
-             co_await wait_for_event(client, event_causal, until - loop.now()));
+        if (!recorded->awaited_ticket || loop.now() >= until) break;
+    } while (co_await wait_for_event(client, event_causal, until - loop.now()));
     admission.end_wait(until - loop.now());
     if (recorded->awaited_ticket) co_return;
     auto& replayed = cluster.cache->replayed_ticket(loop.index(), recorded->node());

@@ -98,7 +98,8 @@ task<bool> answer_from_memcached(local_answer_access session, const unit& reques
         const auto text = *cacheable_read_of(session.client(), session.work(), request)->facts;
         const auto until =
             session.home().loop.now() + session.client().settings->catalog_wait_timeout;
-        while (lacks_facts(session, text) && co_await wait_for_facts(session, text, until)) {
+        while (lacks_facts(session, text)) {
+            if (!co_await wait_for_facts(session, text, until)) break;
         }
         if (!session.client().is_over()) refusal = co_await answer(session, request, route, is_hit);
     }

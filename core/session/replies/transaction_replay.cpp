@@ -67,7 +67,7 @@ task<bool> replay_transaction(replay_access session, server_link& link)
         // The previous statement may end with a comment.
         sql.append(sql.empty() ? "" : "\n;").append(each);
         if (is_one_query && &each != &statements.back()) continue;
-        can_continue = can_continue && co_await run_internal(session, link, sql);
+        if (can_continue) can_continue = co_await run_internal(session, link, sql);
         sql.clear();
     }
     if (is_standby && link.status != 'I')

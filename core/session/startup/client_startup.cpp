@@ -164,7 +164,8 @@ task<bool> client_login::answer_ssl_request(protocol::startup_parser& parser)
         co_return false;
     }
     client_.send(consent);
-    co_return client_.output.is_empty() && co_await encrypt(parser, false);
+    if (!client_.output.is_empty()) co_return false;
+    co_return co_await encrypt(parser, false);
 }
 
 /// The handshake. `is_direct`: without SSLRequest; its first bytes are in the input. False: the

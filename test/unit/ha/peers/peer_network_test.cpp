@@ -364,7 +364,7 @@ TEST_CASE("A watchdog node cannot impersonate another")
     tasks.spawn([&]() -> runtime::awaitable<> {
         const auto where = literal_address("127.0.0.1", one.node_address_entry().port);
         const bool has_connected = co_await two->connect(*where);
-        has_authenticated = has_connected && co_await two->shake_hands();
+        if (has_connected) has_authenticated = co_await two->shake_hands();
         if (has_authenticated) two->send_text("s");  // the settings message
     });
     REQUIRE(run_until_true(control, [&] { return has_authenticated && is_connected(one, 2); }));
