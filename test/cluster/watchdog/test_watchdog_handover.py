@@ -107,7 +107,10 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
     commands = {"if_up_cmd": "/usr/bin/env ip addr add $_IP_$/24 dev eth0",
                 "if_down_cmd": "/usr/bin/env ip addr del $_IP_$/24 dev eth0",
                 "arping_cmd": f"/usr/bin/nsenter --net={cluster.lan['client'].path} ip neighbour flush dev eth0"}
-    with HostedTrio(cluster.lan, cluster, own=PRIORITIES, **commands) as trio:
+    with contextlib.ExitStack() as cleanup, HostedTrio(cluster.lan, cluster, own=PRIORITIES, **commands) as trio:
+        # This if_up_cmd gives the address no lifetime, so a failure here would leave it to the later tests.
+        for host in trio.hosts:
+            cleanup.callback(host.run, "ip", "address", "flush", "dev", "eth0", "to", f"{ADDRESS}/32")
         first = trio.wait_for_leader()
         second, third = trio.others(wait_for_holder(trio))
         idle = connect(cluster)
@@ -116,6 +119,8 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
         assert wait_for_holder(trio, excluding=first) is third
         assert_terminated(idle)
         trio.wait_for_leader()
+        # The old leader may still be forwarding connection attempts. A request joins that handover and ends with it.
+        post(first, HANDOVER_PATH)
         for gate, why in ((first, third.host.address), (third, "No other watchdog node")):
             refused = post(gate, HANDOVER_PATH)
             assert refused.status == 409 and why in refused.json["detail"], refused
