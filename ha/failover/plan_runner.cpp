@@ -63,6 +63,7 @@ bool plan_runner::on_result(const running_order& ended)
 // Records whether a standby was sealed: cut off from the old primary.
 void plan_runner::note_seal(int node, const order_result& result)
 {
+    if (result.is_done && result.has_archive) state_.archive_readers.insert(node);
     if (result.is_done)
         step_.sealed[node] = result.had_no_effect ? seal_state::has_no_sender : seal_state::sealed;
     else if (std::exchange(step_.seal_failure, result.cause) != result.cause)

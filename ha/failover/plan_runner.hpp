@@ -4,6 +4,8 @@
 #include "ha/failover/node_states.hpp"
 #include "ha/failover/primary_tracking.hpp"
 
+#include <set>
+
 namespace pgtorii::ha {
 
 /// Whether a failover or switchover is under way and not blocked.
@@ -67,6 +69,8 @@ public:
         fence_state fencing = fence_state::due;  ///< Reset for each plan.
         /// The event number of the last failover that has cut a standby off from the old primary.
         std::uint64_t sealing_plan = 0;
+        /// The sealed standbys whose restore_command must be guarded before the promotion.
+        std::set<int> archive_readers{};
         std::string promotion_failure{};  ///< The last promotion error in this plan.
     };
 

@@ -74,6 +74,7 @@ public:
 
 private:
     bool is_unprepared() const;
+    bool guard_archives(const server_evidence& next);
     bool end_script(const server_evidence& next);
     bool await_promotion(const server_evidence& next);
     bool give_up_candidate(const std::string& why);

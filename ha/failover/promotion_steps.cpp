@@ -63,6 +63,22 @@ bool promotion_steps::is_unprepared() const
     return rules().owns_standby_names() && !record_.plan.is_prepared;
 }
 
+/// An old primary that still runs goes on archiving, and a sealed standby would restore its WAL
+/// past the fork. The candidate gets no guard: its promotion restores all that the others have
+/// restored until then. Returns whether there is an action to wait for.
+bool promotion_steps::guard_archives(const server_evidence& next)
+{
+    for (const int node : std::exchange(state_.archive_readers, {})) {
+        const auto* const standby = observed_.find(node);
+        if (standby && standby != &next && standby->is_standby() && !standby->facts.seal.empty())
+            issue({.what = order_kind::guard_archive,
+                   .node = node,
+                   .other = static_cast<int>(record_.timeline),
+                   .lsn = next.facts.received_lsn});
+    }
+    return is_running(order_kind::guard_archive);
+}
+
 /// Promotes the candidate. Success is judged by a probe, not by the result of pg_promote() or the
 /// script.
 bool promotion_steps::promote()
@@ -98,7 +114,7 @@ bool promotion_steps::promote()
         return end_script(*next);
     if (was_restarted)
         return give_up_candidate(fmt::format("node {} was restarted as a standby", next->id()));
-    if (is_unprepared()) return await_promotion(*next);
+    if (guard_archives(*next) || is_unprepared()) return await_promotion(*next);
     if (is_by_script) return await_command("failover_command", rules().failover_command);
     if (step_.result && step_.result->had_no_effect && step_.attempt_count == 1 &&
         step_.begun > since_) {

@@ -13,18 +13,19 @@ namespace pgtorii::ha {
 /// An action that failover_machine asks of its driver, once the record is stored.
 struct failover_order {
     enum class kind : std::uint8_t {
-        command,     ///< Run `text` in a shell.
-        check,       ///< Verify that the standbys of `node` may stream from `other`.
-        leave,       ///< Wait at most `limit` until no transaction is open on `node`.
-        close,       ///< Wait until every session has seen that writes are stopped.
-        fence,       ///< Make `node`, the primary of timeline `other`, read-only.
-        unfence,     ///< Make a fenced `node` writable again.
-        position,    ///< Flush the WAL of `node` and return its end.
-        promote,     ///< Call pg_promote() on `node`.
-        follow,      ///< Make the standby `node` stream from `other`.
-        end_follow,  ///< Restore the original restore_command of `node` after `follow`.
-        seal,        ///< Keep the standby `node` from receiving WAL. `text` identifies the seal.
-        unseal,      ///< Undo `seal`, unless the WAL has diverged from the primary `other`.
+        command,        ///< Run `text` in a shell.
+        check,          ///< Verify that the standbys of `node` may stream from `other`.
+        leave,          ///< Wait at most `limit` until no transaction is open on `node`.
+        close,          ///< Wait until every session has seen that writes are stopped.
+        fence,          ///< Make `node`, the primary of timeline `other`, read-only.
+        unfence,        ///< Make a fenced `node` writable again.
+        position,       ///< Flush the WAL of `node` and return its end.
+        promote,        ///< Call pg_promote() on `node`.
+        follow,         ///< Make the standby `node` stream from `other`.
+        end_follow,     ///< Restore the original restore_command of `node` after `follow`.
+        seal,           ///< Keep the standby `node` from receiving WAL. `text` identifies the seal.
+        unseal,         ///< Undo `seal`, unless the WAL has diverged from the primary `other`.
+        guard_archive,  ///< Keep `node` from restoring the WAL of timeline `other` past `lsn`.
         lock_standby_names,  ///< Take the lock on synchronous_standby_names of `node`.
         set_standby_names,   ///< Set it to `text` under `lock`, and verify that it applies.
         restore,   ///< Undo `follow`: stream from `text` and `port`, and drop `names` on `other`.
@@ -43,6 +44,7 @@ struct failover_order {
     int other = -1;
     std::string text{};
     int port = 0;
+    std::uint64_t lsn = 0;
     std::chrono::milliseconds limit{};
     std::vector<std::string> names{};  ///< The standbys or slots concerned.
     /// `follow`: a running primary whose stream to `names` has to be ended.
@@ -89,6 +91,8 @@ struct order_result {
     std::string slot_name{};
     slot_report slots{};
     bool is_diverged = false;  ///< From `follow` and `unseal`: the standby stays sealed.
+    /// From `seal`: the standby has a restore_command that a reload can change.
+    bool has_archive = false;
     bool is_verified = false;  ///< From `set_standby_names`: the value applies to later commits.
     /// From `lock_standby_names`: the session that holds the lock. It is closed when the last copy
     /// of this pointer is destroyed.

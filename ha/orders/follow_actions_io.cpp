@@ -1,5 +1,6 @@
 #include "ha/orders/follow_actions_io.hpp"
 
+#include "ha/orders/archive_guard_io.hpp"
 #include "ha/orders/fork_check_io.hpp"
 #include "ha/orders/slot_actions_io.hpp"
 
@@ -132,6 +133,7 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
     const auto current = co_await edit.read();
     const auto previous =
         order.conninfo.empty() ? conninfo_to(current, order.text, order.port) : order.conninfo;
+    if (!order.seal.empty()) co_await remove_archive_guard(standby);
     if (!order.text.empty() && !current.empty()) co_await edit.write(previous);
     if (standby.has_failed()) co_return edit.result();
     sql_action candidate{target, target.other};
@@ -151,8 +153,11 @@ awaitable<order_result> seal_server(const order_target& target, std::string toke
 {
     sql_action standby{target, target.node};
     conninfo_edit edit{standby, std::nullopt};
+    const auto restore_command = co_await reloadable_restore_command(standby);
     co_await edit.seal(std::move(token));
-    co_return edit.result();
+    auto result = edit.result();
+    result.has_archive = !restore_command.empty();
+    co_return result;
 }
 
 awaitable<order_result> unseal_server(const order_target& target, const failover_order& order)
@@ -166,7 +171,10 @@ awaitable<order_result> unseal_server(const order_target& target, const failover
         if (!timeline) co_return primary.result();
         if (co_await check_fork(server, edit, primary, *timeline, order))
             co_return order_result{.cause = server.result().cause, .is_diverged = true};
-    } else if (order.prefers_file && !(co_await edit.read_overridden()).empty()) {
+    }
+    co_await remove_archive_guard(server);
+    if (order.node == order.other && order.prefers_file &&
+        !(co_await edit.read_overridden()).empty()) {
         // Reset primary_conninfo on the primary, because scripts copy its postgresql.auto.conf to
         // the standbys, where it would override their own file.
         co_await edit.write(std::nullopt);

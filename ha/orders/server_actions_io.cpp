@@ -135,6 +135,7 @@ awaitable<order_result> run_sql_order(order_target target, failover_order order)
     case end_follow: co_return co_await remove_archive_guard(target);
     case seal: co_return co_await seal_server(target, order.text);
     case unseal: co_return co_await unseal_server(target, order);
+    case guard_archive: co_return co_await guard_archive_before_promotion(target, order);
     case lock_standby_names: co_return co_await take_standby_names_lock(target);
     case set_standby_names: co_return co_await change_standby_names(target, order);
     case restore: co_return co_await restore_sender(target, order);

@@ -7,6 +7,7 @@ import contextlib
 import itertools
 import threading
 import time
+from pathlib import Path
 
 import harness
 import psycopg2
@@ -160,13 +161,20 @@ def test_a_standby_past_the_fork_confirms_nothing():
         assert "pgtorii_sealed" in primary_conninfo(servers[2]) and "has diverged" in gate.log.since()
 
 
+def restore_from(archive: Path, *standbys: harness.Server) -> str:
+    """Sets restore_command, and returns it."""
+    if standbys[0].cluster.major < 14:
+        raise harness.NotApplicable("restore_command is reloaded from PostgreSQL 14 on")
+    command = f"cp {archive}/%f %p"
+    for each in standbys:
+        each.set("restore_command", command)
+    return command
+
+
 def test_the_archive_of_the_old_primary_leads_no_standby_past_the_fork():
     with scenario() as (servers, gate):
-        if gate.cluster.major < 14:
-            raise harness.NotApplicable("restore_command is reloaded from PostgreSQL 14 on")
         archive = gate.cluster.directory / "archive"
-        command = f"cp {archive}/%f %p"
-        servers[2].set("restore_command", command)
+        command = restore_from(archive, servers[2])
         servers[2].pause_replay()
         gate.cluster.primary.run("INSERT INTO t VALUES (2)")
         servers[0].stop()
@@ -180,6 +188,43 @@ def test_the_archive_of_the_old_primary_leads_no_standby_past_the_fork():
         gate.until(lambda: len(stored_values(servers[2])) == 2, "node 2 has replayed another row")
         assert stored_values(servers[2]) == {1, 2}
         gate.until(lambda: servers[2].one("SHOW restore_command") == command, "restore_command is as before")
+
+
+def test_wal_that_the_old_primary_archives_during_the_promotion_reaches_no_standby():
+    with scenario(synchronous=SYNC_ANY, backend_failover_priority2=0, **FAST_CHECKS) as (servers, gate):
+        archive = gate.cluster.directory / "archive"
+        command = restore_from(archive, *servers[1:])
+        # This runs after the fork. The other standby tries its restore_command many times during the sleep.
+        servers[1].set("recovery_end_command", f"cp -r {servers[0].directory}/pg_wal {archive}; sleep 2")
+        check_that_nothing_is_lost(servers, gate)
+        assert any(archive.glob("00000001*"))
+        gate.until(lambda: [each.one("SHOW restore_command") for each in servers[1:]] == [command] * 2,
+                   "restore_command is as before")
+
+
+def test_the_candidate_restores_wal_that_it_has_not_received():
+    with scenario(backend_failover_priority2=0) as (servers, gate):
+        archive = gate.cluster.directory / "archive"
+        restore_from(archive, *servers[1:])
+        gate.reload(fence_command=f"cp -a {servers[0].directory}/pg_wal {archive}")
+        senders = servers[0].one("SELECT array_agg(pid) FROM pg_stat_replication")
+        with harness.stalled(senders[0]), harness.stalled(senders[1]):
+            servers[0].run("INSERT INTO t VALUES (2)")
+            harness.kill_tree(servers[0].process)
+        gate.until_primary(1)
+        gate.write()
+        gate.until(lambda: stored_values(servers[2]) == {1, 2}, "node 2 has the archived row and the new one")
+
+
+def test_the_archive_guard_is_removed_if_the_promotion_fails_and_the_primary_stays():
+    with scenario(synchronous=SYNC_ANY, failover_command="false", backend_failover_priority2=0) as (servers, gate):
+        command = restore_from(gate.cluster.directory / "archive", servers[2])
+        kill(servers[0])
+        gate.until(lambda: "pgtorii_fork" in servers[2].one("SHOW restore_command"), "node 2 has the guard")
+        gate.until_blocked("failover_command")
+        servers[0].start()
+        wait_for_sender(servers[2], servers[0].port)
+        assert servers[2].one("SHOW restore_command") == command
 
 
 def test_uncommitted_wal_does_not_count_as_lag():
