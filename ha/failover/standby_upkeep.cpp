@@ -131,7 +131,7 @@ void standby_upkeep::remove_seals()
 }
 
 /// If the primary lacks synchronous standbys, makes cascaded standbys whose upstream has failed
-/// stream from the primary.
+/// or stalled stream from the primary.
 void standby_upkeep::repair_cascades()
 {
     const bool is_needed =
@@ -139,14 +139,31 @@ void standby_upkeep::repair_cascades()
     if (!rules().moves_standbys()) return;
     for (const auto& each : observed_.servers) {
         if (!is_current_standby(record_, each)) continue;
-        auto& last_sender = state_.nodes[each.id()].sender;
+        auto& entry = state_.nodes[each.id()];
         if (const auto* const sender = sender_of(record_, observed_, each))
-            last_sender = sender->id();
-        const auto* const lost = observed_.find(last_sender);
-        if (lost && lost != primary() && lost->has_failed &&
-            (is_needed || lacks_synchronous_standbys(primary()->facts)))
+            entry.sender = sender->id();
+        const auto* const upstream = observed_.find(entry.sender);
+        if (!upstream) continue;
+        const bool is_lost = upstream != primary() && upstream->has_failed &&
+                             (is_needed || lacks_synchronous_standbys(primary()->facts));
+        if (is_sender_stalled(entry, *upstream) || is_lost)
             record_.edit(each.id()).needs_repointing = true;
     }
+}
+
+/// Whether commits wait while the standby's sender runs but does not stream, and for longer than it
+/// takes to reconnect after a restart of the primary.
+bool standby_upkeep::is_sender_stalled(node_entry& standby, const server_evidence& sender)
+{
+    auto& since = standby.sender_stalled_at;
+    if (!sender.is_standby() || sender.facts.is_receiving ||
+        !lacks_synchronous_standbys(primary()->facts)) {
+        since.reset();
+        return false;
+    }
+    if (!since) since = sender.progress.answered_at;
+    return sender.progress.answered_at >=
+           std::max(*since, primary()->progress.returned_at) + cascade_timeout;
 }
 
 /// Points standbys at a new primary. A standby that has followed it once is not changed again. If a

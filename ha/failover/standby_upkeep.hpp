@@ -13,6 +13,8 @@ public:
         int failure_count = 0;         ///< Consecutive failed actions.
         bool is_unfenced = false;      ///< It was made writable again; no probe has confirmed that.
         int sender = -1;               ///< The last server that it was seen to stream from.
+        /// The first probe that found its sender not streaming while commits waited.
+        std::optional<clock::time_point> sender_stalled_at{};
         /// When the cleanup after repointing may be tried next.
         clock::time_point finish_repointing_at{};
     };
@@ -40,6 +42,7 @@ private:
     /// Lets standbys that a failover has cut off stream again.
     void remove_seals();
     void repair_cascades();
+    bool is_sender_stalled(node_entry& standby, const server_evidence& sender);
     void repoint_standbys();
     void finish_repointing(const server_evidence& standby);
     void run_follow_commands();

@@ -171,6 +171,16 @@ def test_a_cascaded_standby_replaces_its_failed_sender():
             gate.write()
 
 
+def test_a_cascaded_standby_replaces_a_sender_that_runs_but_does_not_stream():
+    for settings in ({"synchronous": "*"}, {"synchronous_mode": "strict"}):
+        with scenario(**settings) as (servers, gate):
+            stream_from(servers[2], servers[1].port)
+            gate.until_probed(servers[2])
+            servers[1].set("primary_conninfo", f"host=127.0.0.1 port={harness.hold_port()}")
+            gate.log.wait_for("node 2 follows node 0")
+            gate.write()
+
+
 def test_the_setting_is_not_weakened_while_the_state_file_cannot_be_written():
     with scenario(1, synchronous_mode="on") as (servers, gate):
         wait_for_sync_standbys(gate, *servers)
