@@ -227,6 +227,28 @@ def test_the_archive_guard_is_removed_if_the_promotion_fails_and_the_primary_sta
         assert servers[2].one("SHOW restore_command") == command
 
 
+def test_a_standby_that_postgresql_leaves_at_an_incomplete_record_follows_after_a_restart():
+    """Follows the remedy in the limits of docs/failover.md."""
+    with scenario(synchronous=SYNC_ANY, backend_failover_priority2=0) as (servers, gate):
+        old, new, other = servers
+        size = old.one("SELECT setting::int FROM pg_settings WHERE name = 'wal_segment_size'")
+        old.run("SELECT pg_switch_wal(); CHECKPOINT")
+        # Without the WAL writer, only complete segments are flushed and sent.
+        with harness.stalled(old.one("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")):
+            old.run(f"SELECT pg_logical_emit_message(false, '', repeat('x', {size * 3 // 2}))")
+            end = old.one("SELECT pg_current_wal_flush_lsn()")
+            gate.until(lambda: all(each.one("SELECT pg_last_wal_receive_lsn()") == end for each in (new, other)),
+                       "the standbys have the first part of the record")
+            harness.kill_tree(old.process)
+        gate.until_primary(1)
+        other.log.wait_for(f"{end} is ahead of the WAL flush position")
+        new.run("SELECT pg_switch_wal(); CHECKPOINT")
+        harness.wait_for_end(other.process)
+        other.start()
+        gate.write()
+        gate.until(lambda: stored_values(other) == {1} and not gate.is_down(2), "node 2 is attached, and has the row")
+
+
 def test_uncommitted_wal_does_not_count_as_lag():
     with scenario(1, synchronous="primary, standby1") as (servers, gate), servers[0].session() as batch:
         gate.write()
