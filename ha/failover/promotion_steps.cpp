@@ -64,8 +64,8 @@ bool promotion_steps::is_unprepared() const
 }
 
 /// An old primary that still runs goes on archiving, and a sealed standby would restore its WAL
-/// past the fork. The candidate gets no guard: its promotion restores all that the others have
-/// restored until then. Returns whether there is an action to wait for.
+/// past the fork. The candidate gets no guard: if it reads the same archive, its promotion restores
+/// all that the others have restored until then. Returns whether there is an action to wait for.
 bool promotion_steps::guard_archives(const server_evidence& next)
 {
     for (const int node : std::exchange(state_.archive_readers, {})) {
@@ -73,7 +73,7 @@ bool promotion_steps::guard_archives(const server_evidence& next)
         if (standby && standby != &next && standby->is_standby() && !standby->facts.seal.empty())
             issue({.what = order_kind::guard_archive,
                    .node = node,
-                   .other = static_cast<int>(record_.timeline),
+                   .timeline = record_.timeline,
                    .lsn = next.facts.received_lsn});
     }
     return is_running(order_kind::guard_archive);

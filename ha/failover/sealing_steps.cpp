@@ -49,7 +49,10 @@ bool failover_steps::begin_sealing()
             continue;
         }
         step_.sealed[each.id()] = seal_state::ordered;
-        await({.what = failover_order::kind::seal, .node = each.id(), .text = step_.seal});
+        await({.what = failover_order::kind::seal,
+               .node = each.id(),
+               .text = step_.seal,
+               .timeline = record_.timeline});
     }
     return !step_.awaited.empty();
 }

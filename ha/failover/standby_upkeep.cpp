@@ -1,6 +1,7 @@
 #include "ha/failover/standby_upkeep.hpp"
 
 #include "ha/record/replication.hpp"
+#include "ha/record/standby_names.hpp"
 #include "ha/record/synchronous.hpp"
 
 #include <algorithm>
@@ -11,7 +12,8 @@ namespace {
 using namespace std::chrono_literals;
 using config::message_level;
 
-/// A cascaded standby follows its sender to the new timeline within this time.
+/// Within this time, a cascaded standby follows its sender to the new timeline, and a sender
+/// reconnects to a restarted primary.
 constexpr clock::duration cascade_timeout = 7s;
 /// Limits the attempts to undo the repointing of a standby, because the candidate of the canceled
 /// switchover and its slots may be permanently gone.
@@ -137,6 +139,7 @@ void standby_upkeep::repair_cascades()
     const bool is_needed =
         record_.sync.is_owned && record_.sync.count < rules().synchronous_node_count;
     if (!rules().moves_standbys()) return;
+    const auto listed = parse_standby_names(primary()->facts.synchronous_names.value_or(""));
     for (const auto& each : observed_.servers) {
         if (!is_current_standby(record_, each)) continue;
         auto& entry = state_.nodes[each.id()];
@@ -146,7 +149,9 @@ void standby_upkeep::repair_cascades()
         if (!upstream) continue;
         const bool is_lost = upstream != primary() && upstream->has_failed &&
                              (is_needed || lacks_synchronous_standbys(primary()->facts));
-        if (is_sender_stalled(entry, *upstream) || is_lost)
+        const bool may_confirm =
+            record_.sync.is_owned || listed.matches(standby_name_of(record_, each));
+        if ((is_sender_stalled(entry, *upstream) && may_confirm) || is_lost)
             record_.edit(each.id()).needs_repointing = true;
     }
 }
@@ -258,6 +263,11 @@ void standby_upkeep::end_order(const running_order& ended)
     const auto& order = ended.order;
     const auto& result = *ended.result;
     if (order.what == command) return end_command(ended);
+    if (order.what == guard_archive && !result.is_done)
+        add_log(
+            message_level::warning,
+            fmt::format("could not keep node {} from restoring the old primary's WAL", order.node),
+            result.cause, "If it diverges, use pgtorii rejoin or pcp_recovery_node.");
     if (order.what == end_follow && order.other == record_.primary && result.is_done)
         record_.edit(order.node).needs_repointing = false;
     if (order.what != follow && order.what != restore && order.what != unseal &&

@@ -26,4 +26,9 @@ std::string without_archive_guard(const std::string& restore_command)
                : restore_command;
 }
 
+bool guards_timeline(const std::string& restore_command, std::uint32_t timeline)
+{
+    return restore_command.starts_with(fmt::format("{}case %f in {:08X}", guard_begin, timeline));
+}
+
 }  // namespace pgtorii::ha

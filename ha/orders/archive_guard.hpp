@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -11,5 +12,6 @@ namespace pgtorii::ha {
 /// Returns a command that refuses `segment`, a file name, and the later segments of its timeline.
 std::string with_archive_guard(const std::string& restore_command, std::string_view segment);
 std::string without_archive_guard(const std::string& restore_command);
+bool guards_timeline(const std::string& restore_command, std::uint32_t timeline);
 
 }  // namespace pgtorii::ha

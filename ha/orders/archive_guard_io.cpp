@@ -51,7 +51,7 @@ awaitable<order_result> guard_archive_before_promotion(const order_target& targe
         co_await standby.ask("SELECT setting FROM pg_settings WHERE name = 'wal_segment_size'");
     const auto segment_size = number_from<std::uint32_t>(setting, 10).value_or(0);
     if (segment_size == 0 || without_archive_guard(current) != current) co_return standby.result();
-    const auto segment = fmt::format("{:08X}{:08X}{:08X}", order.other, order.lsn >> 32,
+    const auto segment = fmt::format("{:08X}{:08X}{:08X}", order.timeline, order.lsn >> 32,
                                      static_cast<std::uint32_t>(order.lsn) / segment_size);
     co_await add_archive_guard(standby, segment);
     // The reload is asynchronous. The postmaster signals the startup process and this session

@@ -25,7 +25,7 @@ struct failover_order {
         end_follow,     ///< Restore the original restore_command of `node` after `follow`.
         seal,           ///< Keep the standby `node` from receiving WAL. `text` identifies the seal.
         unseal,         ///< Undo `seal`, unless the WAL has diverged from the primary `other`.
-        guard_archive,  ///< Keep `node` from restoring the WAL of timeline `other` past `lsn`.
+        guard_archive,  ///< Keep `node` from restoring the WAL of `timeline` past `lsn`.
         lock_standby_names,  ///< Take the lock on synchronous_standby_names of `node`.
         set_standby_names,   ///< Set it to `text` under `lock`, and verify that it applies.
         restore,   ///< Undo `follow`: stream from `text` and `port`, and drop `names` on `other`.
@@ -44,6 +44,7 @@ struct failover_order {
     int other = -1;
     std::string text{};
     int port = 0;
+    std::uint32_t timeline = 0;  ///< `seal`, `guard_archive`: that of the old primary.
     std::uint64_t lsn = 0;
     std::chrono::milliseconds limit{};
     std::vector<std::string> names{};  ///< The standbys or slots concerned.

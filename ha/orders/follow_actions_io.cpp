@@ -1,5 +1,6 @@
 #include "ha/orders/follow_actions_io.hpp"
 
+#include "ha/orders/archive_guard.hpp"
 #include "ha/orders/archive_guard_io.hpp"
 #include "ha/orders/fork_check_io.hpp"
 #include "ha/orders/slot_actions_io.hpp"
@@ -133,7 +134,7 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
     const auto current = co_await edit.read();
     const auto previous =
         order.conninfo.empty() ? conninfo_to(current, order.text, order.port) : order.conninfo;
-    if (!order.seal.empty()) co_await remove_archive_guard(standby);
+    if (!order.text.empty() && !order.seal.empty()) co_await remove_archive_guard(standby);
     if (!order.text.empty() && !current.empty()) co_await edit.write(previous);
     if (standby.has_failed()) co_return edit.result();
     sql_action candidate{target, target.other};
@@ -149,12 +150,14 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
     co_return candidate.result();
 }
 
-awaitable<order_result> seal_server(const order_target& target, std::string token)
+awaitable<order_result> seal_server(const order_target& target, const failover_order& order)
 {
     sql_action standby{target, target.node};
     conninfo_edit edit{standby, std::nullopt};
     const auto restore_command = co_await reloadable_restore_command(standby);
-    co_await edit.seal(std::move(token));
+    // This guard was set for a candidate that has been given up. The standby may be the next one.
+    if (guards_timeline(restore_command, order.timeline)) co_await remove_archive_guard(standby);
+    co_await edit.seal(order.text);
     auto result = edit.result();
     result.has_archive = !restore_command.empty();
     co_return result;

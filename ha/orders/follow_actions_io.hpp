@@ -10,7 +10,8 @@ runtime::awaitable<order_result> follow_server(const order_target& target,
                                                const failover_order& order);
 runtime::awaitable<order_result> restore_sender(const order_target& target,
                                                 const failover_order& order);
-runtime::awaitable<order_result> seal_server(const order_target& target, std::string token);
+runtime::awaitable<order_result> seal_server(const order_target& target,
+                                             const failover_order& order);
 runtime::awaitable<order_result> unseal_server(const order_target& target,
                                                const failover_order& order);
 

@@ -133,7 +133,7 @@ awaitable<order_result> run_sql_order(order_target target, failover_order order)
     case promote: co_return co_await promote_server(target);
     case follow: co_return co_await follow_server(target, order);
     case end_follow: co_return co_await remove_archive_guard(target);
-    case seal: co_return co_await seal_server(target, order.text);
+    case seal: co_return co_await seal_server(target, order);
     case unseal: co_return co_await unseal_server(target, order);
     case guard_archive: co_return co_await guard_archive_before_promotion(target, order);
     case lock_standby_names: co_return co_await take_standby_names_lock(target);

@@ -216,6 +216,23 @@ def test_the_candidate_restores_wal_that_it_has_not_received():
         gate.until(lambda: stored_values(servers[2]) == {1, 2}, "node 2 has the archived row and the new one")
 
 
+def test_the_second_candidate_restores_wal_although_it_was_guarded_for_the_first():
+    with scenario(backend_failover_priority1=2) as (servers, gate):
+        archive = gate.cluster.directory / "archive"
+        restore_from(archive, servers[2])
+        servers[1].set("recovery_end_command", "sleep 600")  # It is killed during its promotion.
+        senders = servers[0].one("SELECT array_agg(pid) FROM pg_stat_replication")
+        with harness.stalled(senders[0]), harness.stalled(senders[1]):
+            servers[0].run("INSERT INTO t VALUES (2)")
+            harness.kill_tree(servers[0].process)
+        gate.log.wait_for("promoting node 1")
+        assert "pgtorii_fork" in servers[2].one("SHOW restore_command")
+        harness.copy_tree(servers[0].directory / "pg_wal", archive)
+        harness.kill_tree(servers[1].process)
+        gate.until_primary(2)
+        assert stored_values(servers[2]) == {2}
+
+
 def test_the_archive_guard_is_removed_if_the_promotion_fails_and_the_primary_stays():
     with scenario(synchronous=SYNC_ANY, failover_command="false", backend_failover_priority2=0) as (servers, gate):
         command = restore_from(gate.cluster.directory / "archive", servers[2])
