@@ -234,13 +234,15 @@ def test_reading_your_writes(cluster):
     machine = AdminHost(cluster, settings)
     machine.run_block(settings)
     standby = cluster.standbys[0].session()
-    with machine.running_proxy():
+    with machine.running_proxy(warns=True) as log:
         standby.rows("SELECT pg_wal_replay_pause()")
         try:
             machine.run("psql -c 'INSERT INTO stock VALUES (1, 5)'")
             assert machine.run_block("SELECT count FROM stock WHERE item = 1;") == "5\n"
         finally:
             standby.rows("SELECT pg_wal_replay_resume()")
+        # A check of the standby may fall into the pause.
+        assert not re.search("WARNING: +(?! |problem replay_paused on node 1:)", log.since()), log.since()
     cluster.wait_for_replay()
 
 
