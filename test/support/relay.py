@@ -51,7 +51,7 @@ class Relay:
                     continue
                 try:
                     server = socket.create_connection(("127.0.0.1", self.target), source_address=(self._source, 0))
-                except ConnectionRefusedError:
+                except OSError:  # not always a refusal: a target that is being killed may reset the connection
                     client.close()
                     continue
                 self._sockets.append(server)
@@ -67,5 +67,6 @@ class Relay:
                 if observer:
                     observer(data)
                 other.sendall(self.altered(data))
-            if not self._is_cut.is_set():
+        if not self._is_cut.is_set():
+            with contextlib.suppress(OSError):
                 other.shutdown(socket.SHUT_WR)
