@@ -35,7 +35,8 @@ send_request(pcp_client::request wanted, const init::address& proxy, const std::
     if (exchange.failure().empty()) return {exchange.rows().begin(), exchange.rows().end()};
     if (password) throw pcp_client::refused{exchange.failure()};
     throw pcp_client::refused{
-        fmt::format("{}\"{}\" has no password for PCP user \"{}\"", warnings.view(), file, user)};
+        fmt::format("{}\"{}\" has no password for PCP user \"{}\" at host \"{}\", port {}",
+                    warnings.view(), file, user, server.host, proxy.port)};
 }
 
 /// Sends the request of one of the pcp_* programs.

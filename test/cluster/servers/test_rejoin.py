@@ -354,6 +354,9 @@ def test_a_running_server_the_primary_and_foreign_data_are_left_alone():
         cluster.gate.log.wait_for("no standby can be promoted")
         cluster.assert_untouched(old, 2, "pgtorii has no primary", "--timeout=600")  # a blocked failover is not awaited
         assert cluster.may_start(old)
+        other_port = write_private(cluster.directory / "other.pcppass", f"*:1:{pcp.USER}:{pcp.PASSWORD}\n")
+        refusal = rejoining.rejoin(old, [cluster.gate], "--dry-run", "-t0", PCPPASSFILE=str(other_port))
+        assert f'at host "127.0.0.1", port {cluster.gate.pcp_port}' in refusal.text, refusal
         cluster.gate.stop()
         cluster.assert_untouched(old, 2, "could not ask pgtorii", "-t0")
         for server in cluster.servers:  # as after a power failure
