@@ -68,6 +68,25 @@ bool reply_ledger::has_copy_end() const
     return false;
 }
 
+bool reply_ledger::awaits_copy_data() const
+{
+    return is_copying_in() && !has_copy_end() && sync_run(1) == size_ - 1;
+}
+
+bool reply_ledger::may_have_ignored_syncs() const
+{
+    const std::size_t count = sync_run(0);
+    return count != 0 && count <= surplus_;
+}
+
+bool reply_ledger::owes_client_results() const
+{
+    for (std::size_t index = 0; index != size_; ++index) {
+        if (!at(index).swallow && at(index).kind != expected_kind::sync) return true;
+    }
+    return false;
+}
+
 const reply_ledger::entry& reply_ledger::front() const
 {
     always_assert(size_ != 0);
@@ -241,7 +260,7 @@ step reply_ledger::complete_sync()
         surplus_ = std::min(surplus_, static_cast<std::uint32_t>(sync_run(0)));
     }
     // It was a Sync that the failed COPY had not swallowed: the unit has ended.
-    if (size_ == 0) unit_open_ = false;
+    if (size_ == 0 || is_all_optional()) unit_open_ = false;
     return made;
 }
 
@@ -322,10 +341,8 @@ bool reply_ledger::is_all_optional() const
 /// A reply has come that is no ReadyForQuery: the Syncs at the head that may stay unanswered will.
 void reply_ledger::drop_optional()
 {
-    if (surplus_ == 0) return;
-    const std::size_t count = sync_run(0);
-    if (count == 0 || count > surplus_) return;
-    for (std::size_t left = count; left != 0; --left) skip_front();
+    if (surplus_ == 0 || !may_have_ignored_syncs()) return;
+    for (std::size_t left = sync_run(0); left != 0; --left) skip_front();
     surplus_ = 0;
 }
 

@@ -114,8 +114,15 @@ public:
     /// The server takes COPY data.
     bool is_copying_in() const { return state_ == state::copy_in; }
 
-    /// A CopyDone or CopyFail was sent behind a message that is not answered yet.
-    bool has_copy_end() const;
+    /// Returns true if the server takes COPY data, and nothing that has been sent ends the COPY.
+    bool awaits_copy_data() const;
+
+    /// Returns true if the oldest expectations are Syncs that a failed COPY may all have ignored.
+    /// Until a ReadyForQuery arrives, the server may then either skip or run what follows them.
+    bool may_have_ignored_syncs() const;
+
+    /// Returns true if a message of the client other than Sync is unanswered.
+    bool owes_client_results() const;
 
     /// The oldest expectation. Not while size() is zero.
     const entry& front() const;
@@ -150,6 +157,8 @@ private:
     step complete_front();
     step complete_sync();
     step fail_unit();
+    /// A CopyDone or CopyFail was sent behind a message that is not answered yet.
+    bool has_copy_end() const;
     bool copy_goes_on(char type);
     bool end_copy_in();
     std::size_t early_sync_count() const;

@@ -110,7 +110,10 @@ task<> client_session::leave()
             session_.work = session_.home().take_work();  // an exception took it away
         if (has_queued(*session_.work)) co_await abandon_pipeline(session_);
         if (session_.client.pool) session_.lease.forget_sequence_values();
-        if (!session_.client.is_ending && !has_queued(*session_.work))
+        // After a failed COPY, a connection can owe no reply while its server still waits for the
+        // rest of a CopyData message. It would take the next client's request for that.
+        if (!session_.client.is_ending && !has_queued(*session_.work) &&
+            session_.stream.streaming_bytes() == 0)
             release_idle_connections(session_);
         co_await reset_and_release_connections(session_);
     } catch (const std::exception&) {

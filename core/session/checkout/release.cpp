@@ -72,7 +72,8 @@ task<> drain(connection_access session, server_link& link)
            !client.is_ending) {
         // The CopyInResponse may arrive after the client has left.
         if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
-            session.home().replies.copy_fail("client disconnected");
+            // If the client has ended the COPY, only a Flush reveals that its Sync is missing.
+            session.home().replies.copy_fail("client disconnected").flush();
             link.ledger.copy_ended();
             send_buffered(session.home(), link);
         }
@@ -181,6 +182,10 @@ void release_idle_connections(connection_access session)
     if (!may_share(session)) return;
     for (auto& link : lease.links) {
         const auto next = link->residue.after_transaction();
+        // After a failed COPY, only another reply shows whether a ReadyForQuery is still due.
+        if (link->ledger.may_owe_more() && link->ledger.is_idle() && next != disposal::keep)
+            [[unlikely]]
+            send_internal_query(session.home(), *link, "");
         if (next == disposal::keep || !is_quiet(*link)) return;
         if (next == disposal::close || must_retire(session.client(), lease, *link)) {
             drop_connection(session.client(), lease, session.work(), *link);

@@ -56,7 +56,8 @@ void suspend_session_timeout(session_home& home, server_link& primary)
 
 void restart_idle_timeout(connection_access session)
 {
-    if (session.transaction().is_in_request()) return;
+    // A client that has left may have sent only a part of a message, which nothing must follow.
+    if (session.transaction().is_in_request() || session.client().is_over()) return;
     auto& home = session.home();
     auto* const primary = session.lease().main_connection();
     const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);

@@ -26,7 +26,8 @@ using runtime::task;
 namespace {
 
 /// Waits until `link` has answered its part of a request that continues elsewhere. Returns false if
-/// the connection is lost, the server reports an error, or the session is over.
+/// the connection is lost, the server reports an error or asks for COPY data, or the session is
+/// over.
 task<bool> await_segment_replies(connection_access session, server_link& link)
 {
     auto& client = session.client();
@@ -37,7 +38,7 @@ task<bool> await_segment_replies(connection_access session, server_link& link)
         can_continue = pump_replies(session, link) && !client.is_over();
         if (!can_continue || link.ledger.is_settled() || link.ledger.is_skipping()) break;
         // A COPY has begun, and the server waits for the client's next message.
-        if (session.work().way.is_command && session.work().now.is_streaming()) co_return false;
+        if (session.work().now.is_streaming()) co_return false;
         client.note(co_await client.wait());
         if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
     }

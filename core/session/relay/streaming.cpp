@@ -18,6 +18,7 @@
 #include "protocol/message.hpp"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 namespace pgtorii::core {
@@ -88,6 +89,34 @@ std::size_t needed_bytes(const client& client, protocol::frame_header header)
     return std::min(header.total(), head_bytes_max);
 }
 
+/// Ends the session if the message violates the protocol, and returns true then.
+bool refuse_if_invalid(send_access session, const server_link& link, protocol::frame_header header)
+{
+    constexpr std::string_view types_during_copy = "dcfHSX";
+    auto& client = session.client();
+    const bool is_malformed = client.check_message(header) || header.type == 'p';
+    // The server would reject such a message too, unless the COPY has already failed. Then it would
+    // run the message, which would belong to no request: its replies and its effects on the session
+    // could reach the next client.
+    const auto& progress = session.work().now;
+    const bool is_in_copy = link.ledger.awaits_copy_data() || progress.is_query() ||
+                            (progress.has_failed() && link.ledger.may_have_ignored_syncs());
+    const bool interrupts_copy =
+        is_in_copy && types_during_copy.find(header.type) == std::string_view::npos;
+    if (!is_malformed && !interrupts_copy) return false;
+    client.is_ending = true;
+    if (session.lease().has_partial_reply()) return true;
+    if (is_malformed) {
+        client.refuse_message(header);
+    } else {
+        client.send_fatal(
+            {.sqlstate = "08P01",
+             .message = fmt::format("unexpected message type 0x{:02X} during COPY from stdin",
+                                    static_cast<unsigned char>(header.type))});
+    }
+    return true;
+}
+
 /// Forwards all buffered CopyData messages at once.
 void forward_copy_data(client& client, client_stream& stream, server_link& link,
                        protocol::frame_header first)
@@ -142,9 +171,7 @@ bool forward_message(send_access session, server_link& link, protocol::frame_hea
         break;
     default: {
         if (work.now.is_query()) {
-            // While a simple COPY takes data the server ignores Flush and Sync; other messages fail
-            // the COPY there.
-            if (header.type != 'H' && header.type != 'S') break;
+            // This is a Flush or a Sync, which the server ignores while a simple COPY takes data.
             client.input.consume(available);
             return true;
         }
@@ -154,8 +181,8 @@ bool forward_message(send_access session, server_link& link, protocol::frame_hea
         } else {
             item = decode_message_head(client, session.record(), work, header);
         }
-        const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
-        if (is_whole && !takes_data && is_for_command(work, item)) [[unlikely]] {
+        if (is_whole && !link.ledger.awaits_copy_data() && is_for_command(work, item))
+            [[unlikely]] {
             work.now.send_to(link.node());
             work.now.continue_in_segments(true);
             return false;
@@ -209,17 +236,13 @@ bool forward_client(send_access session, server_link& link)
             read_long_text(session, buffered.first(count));
             client.input.consume(count);
             has_progressed = true;
-            const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
-            if (stream.streaming_bytes() == 0 && work.now.is_query() && !takes_data)
+            if (stream.streaming_bytes() == 0 && work.now.is_query() &&
+                !link.ledger.awaits_copy_data())
                 work.now.end_query();
             continue;
         }
         const auto header = protocol::peek_header(buffered);
-        if (header && (client.check_message(*header) || header->type == 'p')) {
-            if (!session.lease().has_partial_reply()) client.refuse_message(*header);
-            client.is_ending = true;
-            break;
-        }
+        if (header && refuse_if_invalid(session, link, *header)) break;
         // The server would skip the message. Dropping it here bounds the memory for a client that
         // keeps sending after an error.
         if (header && link.ledger.is_skipping() && header->type != 'S' && header->type != 'X') {

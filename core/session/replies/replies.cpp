@@ -313,6 +313,9 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
     case 'Z': {
         const auto status = protocol::read_ready_for_query(body);
         if (!status) return false;
+        // This is a failed COPY's second ReadyForQuery, which does not end the current request.
+        if (!is_internal_reply && link.ledger.owes_client_results()) [[unlikely]]
+            return true;
         link.status = *status;
         link.note_unit_end(work.now.has_failed());
         // The custom settings of a request that follows an internal query are recorded, but not yet
@@ -322,6 +325,10 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
             link.custom_names.doubt(link.names_before, session.record().custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
         if (is_internal_reply) return false;
+        // Later messages must not join a failed COPY's request: their effects would count as rolled
+        // back.
+        if (work.now.is_open_ended() && link.ledger.is_idle()) [[unlikely]]
+            work.now.end_failed_copy(session.stream().streaming_bytes() > 0);
         if (work.timer.has_sole())
             work.timer.record_sole(session.home().loop.now());
         else if (!work.timer.is_empty())
@@ -382,7 +389,7 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
     case 'G':
         // COPY FROM STDIN: the client's data belongs to this request. An extended request needs
         // another Sync after it.
-        if (!is_internal_reply && !link.ledger.has_copy_end()) work.now.begin_copy_in();
+        if (!is_internal_reply && link.ledger.awaits_copy_data()) work.now.begin_copy_in();
         return !is_internal_reply;
     default: return !is_internal_reply;
     }

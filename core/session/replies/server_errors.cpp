@@ -64,6 +64,20 @@ bool on_fatal_error(reply_access session, server_link& link, const protocol::err
     return false;
 }
 
+/// Replaces the error of a COPY FROM STDIN with a FATAL one, because the server may either skip or
+/// run the messages that the client has sent after the COPY. Returns false, for on_error().
+bool end_unsynchronized_session(client& client, unit_at_work& work,
+                                const protocol::error_fields& fields)
+{
+    work.now.fail();
+    client.is_ending = client.has_sent_fatal = true;
+    auto error = fields.to_error();
+    error.severity = "FATAL";
+    error.hint = "Send Sync directly after CopyDone or CopyFail to keep the connection.";
+    work.tell_instead(error);
+    return false;
+}
+
 /// Records the custom settings that the set_config() calls before the failed one have defined
 /// permanently. PostgreSQL's message names the setting that it has rejected.
 void note_names_before_failure(reply_access session, const protocol::step& reply,
@@ -194,6 +208,8 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
         return false;
     }
     if (reply.is_fatal) return on_fatal_error(session, link, fields);
+    if (link.ledger.may_have_ignored_syncs() && link.ledger.owes_client_results())
+        return end_unsynchronized_session(session.client(), work, fields);
     if (work.retry_buffer.schedule_for_error(code, fields.routine.value_or(""))) return false;
     if (work.retry_buffer.can_retry()) release_held_replies(session.client(), work);
     if (reply.kind == protocol::expected_kind::parse && !is_internal_reply) {

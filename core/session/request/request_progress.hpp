@@ -60,6 +60,9 @@ public:
     }
     /// The server asks for COPY data, which must go to the same connection.
     void begin_copy_in() { phase_ = phase::streaming; }
+    /// The server has answered a Sync that its COPY might have ignored. As with a Query, only the
+    /// rest of the current message is still sent.
+    void end_failed_copy(bool has_rest) { sent_query(has_rest); }
     /// Nothing more is sent. Returns whether the client has more of the request to send.
     bool stop_sending() { return std::exchange(phase_, phase::complete) != phase::complete; }
 

@@ -502,7 +502,7 @@ void note_message_sent(send_access session, server_link& link, const request_mes
     case 'S':
         if (lease.links.size() > 1) end_request_elsewhere(session, &link);
         // The server ignores a Sync during COPY FROM STDIN, so the request continues.
-        work.now.sent_end(link.ledger.is_copying_in() && !link.ledger.has_copy_end());
+        work.now.sent_end(link.ledger.awaits_copy_data());
         link.ledger.expect(expected_kind::sync);
         break;
     case 'F': note_function_call_sent(session, link, item.function); break;

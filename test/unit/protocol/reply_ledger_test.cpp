@@ -376,6 +376,19 @@ TEST_CASE("COPY from the client in the extended protocol")
     CHECK(talk.ledger.size() == 0);
 }
 
+TEST_CASE("A COPY awaits data unless a message other than Sync has followed it")
+{
+    for (const std::string_view sent :
+         {"E", "EY", "EYY", "Q", "Ec", "EYc", "EPBE", "EPBEY", "EQ"}) {
+        CAPTURE(sent);
+        conversation talk;
+        talk.sends_all(sent);
+        CHECK_FALSE(talk.ledger.awaits_copy_data());
+        talk.gets_all("G");
+        CHECK(talk.ledger.awaits_copy_data() == (sent.find_first_not_of('Y', 1) == sent.npos));
+    }
+}
+
 TEST_CASE("A failed COPY leaves open whether the server has read an early Sync")
 {
     conversation talk;
@@ -391,6 +404,29 @@ TEST_CASE("A failed COPY leaves open whether the server has read an early Sync")
         talk.sends_all("cY");
         CHECK_FALSE(talk.ledger.is_idle());
         CHECK(talk.gets_all("Z") == tags{3});
+    }
+    SECTION("a second Sync was sent during the COPY: one ReadyForQuery ends the request")
+    {
+        talk.sends_all("Y");
+        talk.gets('E');
+        CHECK(talk.ledger.awaits_sync());
+        talk.gets_all("Z");
+        CHECK(talk.ledger.is_idle());
+        CHECK(talk.ledger.may_owe_more());
+        CHECK_FALSE(talk.ledger.owes_client_results());
+    }
+    SECTION("a statement follows without a Sync: the server may skip it or run it")
+    {
+        talk.gets('E');
+        talk.sends_all("PBEY");
+        CHECK(talk.ledger.may_have_ignored_syncs());
+        CHECK(talk.ledger.owes_client_results());
+    }
+    SECTION("a Sync after CopyDone is not ignored")
+    {
+        talk.sends_all("cY");
+        talk.gets('E');
+        CHECK_FALSE(talk.ledger.may_have_ignored_syncs());
     }
     SECTION("both were sent: one ReadyForQuery makes the link idle, but a second one fits")
     {
