@@ -243,8 +243,7 @@ void client_session::make_room(bool is_told)
              .message = "sorry, too many clients already",
              .detail = "Authentication took too long while other clients were connecting."});
     }
-    client.note(event_end);
-    wake(event_end);
+    client.terminate();
 }
 
 void client_session::log_end()

@@ -123,6 +123,12 @@ void client::note(std::uint32_t event_bits)
     }
 }
 
+void client::terminate()
+{
+    is_ending = true;
+    events.raise(event_end);
+}
+
 bool client::read(std::size_t wanted)
 {
     if (!socket.is_readable() || is_gone) return !is_gone;

@@ -167,6 +167,9 @@ public:
     /// Records the events that every wait must handle. Reads from the client while there is room,
     /// so that a disconnect is seen while a statement runs or waits.
     void note(std::uint32_t event_bits);
+    /// Sets is_ending, and interrupts the current or next wait. Reply handlers must end a session
+    /// this way, because their callers may go on to wait for a reply that never comes.
+    void terminate();
 
     /// Returns true if the running scoped_timeout, or the idle limit, has expired.
     bool is_timed_out() const { return timeout_.has_passed(); }

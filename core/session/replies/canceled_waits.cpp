@@ -85,7 +85,7 @@ void end_unconfirmed(client& client, unit_at_work& work)
     const auto error = unconfirmed_commit_error();
     client.write_log(config::message_level::log, {.message = error.message});
     client.send_fatal(error);
-    client.is_ending = true;
+    client.terminate();
 }
 
 }  // namespace pgtorii::core

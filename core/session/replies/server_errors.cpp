@@ -70,7 +70,8 @@ bool end_unsynchronized_session(client& client, unit_at_work& work,
                                 const protocol::error_fields& fields)
 {
     work.now.fail();
-    client.is_ending = client.has_sent_fatal = true;
+    client.has_sent_fatal = true;
+    client.terminate();
     auto error = fields.to_error();
     error.severity = "FATAL";
     error.hint = "Send Sync directly after CopyDone or CopyFail to keep the connection.";

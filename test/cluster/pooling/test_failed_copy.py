@@ -7,6 +7,7 @@ PGTORII_SCRIPTS is the number of random scripts, and PGTORII_SEED the first seed
 import contextlib
 import os
 import random
+import socket
 import time
 
 import harness
@@ -21,6 +22,8 @@ ONE_CONNECTION = {"pool_mode": "transaction", "num_init_children": 1, "max_pool"
 
 COPY = "COPY copied FROM STDIN"
 COPY_TO_VIEW = "COPY constant FROM STDIN"  # fails after CopyInResponse, before the server reads any message
+BLOCKED_COPY = "COPY blocked FROM STDIN"  # waits for advisory lock 1 at that point
+BLOCKED_FAILING_COPY = "COPY blocked_failing FROM STDIN"  # does the same, and then fails
 SET = "SET work_mem = '77MB'"
 GOOD_ROW = message(b"d", b"1234567\n")
 BAD_ROW = message(b"d", b"not a number\n")
@@ -30,6 +33,12 @@ FUNCTION_CALL = message(b"F", (2026).to_bytes(4, "big") + bytes(6))  # pg_backen
 
 def prepare(cluster):
     cluster.run("CREATE TABLE copied (i int); CREATE VIEW constant AS SELECT 1 AS i")
+    for table, action in (("blocked", "RETURN NULL"), ("blocked_failing", "RAISE 'refused'")):
+        cluster.run(f"""
+            CREATE TABLE {table} (i int);
+            CREATE FUNCTION {table}() RETURNS trigger LANGUAGE plpgsql
+                AS $$ BEGIN PERFORM pg_advisory_xact_lock(1); {action}; END $$;
+            CREATE TRIGGER wait BEFORE INSERT ON {table} EXECUTE FUNCTION {table}()""")
 
 
 def start_copy(gate: Gate, request: bytes) -> wire.Wire:
@@ -153,8 +162,59 @@ def test_a_client_leaves_before_the_final_sync(cluster):
     assert cluster.primary.one("SELECT count(*) FROM copied") == 0
 
 
-def random_script(generator: random.Random) -> list[bytes]:
-    sql = generator.choice((COPY, COPY, COPY_TO_VIEW, f"{COPY}; {COPY}"))
+@contextlib.contextmanager
+def abandoned_copy(gate: Gate, direct: harness.Session, request: bytes):
+    """Yields a client. The server reads its messages after it has left, and pgtorii receives all replies at once."""
+    direct.run("SELECT pg_advisory_lock(1)")
+    client = start_copy(gate, request)
+    yield client
+    with contextlib.suppress(OSError):  # pgtorii may have ended the session
+        client.socket.shutdown(socket.SHUT_WR)
+    client.read_to_end()
+    client.abort()
+    with harness.stalled(gate.process.pid):
+        direct.run("SELECT pg_advisory_unlock(1)")
+        harness.wait_until(lambda: direct.one("""
+            SELECT count(*) = 0 FROM pg_stat_activity WHERE backend_type = 'client backend'
+                AND pid <> pg_backend_pid() AND wait_event IS DISTINCT FROM 'ClientRead'"""), "the server has replied")
+
+
+def test_a_copy_fails_after_its_client_has_sent_a_statement_and_left(cluster):
+    with Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as neighbor, cluster.primary.session() as direct:
+        with abandoned_copy(gate, direct, ask(BLOCKED_COPY)) as client:
+            harness.wait_until_read(client.send(BAD_ROW, COPY_DONE, ask("SELECT 'private'")).socket)
+        assert_unaffected(neighbor)
+
+
+def test_a_write_after_a_failed_copy_invalidates_the_cache(cluster):
+    """The server runs the write, and commits it after pgtorii has ended the session."""
+    cluster.run("CREATE TABLE counter AS SELECT 0 AS n")
+    with (Gate(cluster, pool_mode="transaction", memory_cache_enabled="on", worker_threads=1) as gate,
+          gate.session() as reader, cluster.primary.session() as direct):
+        def is_cached() -> bool:
+            mark = cluster.primary.log.mark()
+            reader.one("SELECT n FROM counter")
+            return not cluster.primary.statements(mark, "SELECT n FROM counter")
+
+        for count, protocol in enumerate((ask, query)):
+            harness.wait_until(is_cached, "the result is cached")
+            direct.run("BEGIN; SELECT pg_advisory_lock(1); SELECT FROM counter FOR UPDATE")
+            client = start_copy(gate, ask(BLOCKED_FAILING_COPY))
+            harness.wait_until_read(client.send(COPY_DONE, protocol("UPDATE counter SET n = n + 1")).socket)
+            gate.nodes(reader)  # the only worker has forwarded the write by the time that it answers
+            with harness.stalled(gate.process.pid):
+                direct.run("SELECT pg_advisory_unlock(1)")
+                cluster.primary.wait_for_backends("wait_event = 'transactionid'")
+            assert b"FATAL" in client.read_to_end()
+            client.abort()
+            assert [reader.one("SELECT n FROM counter") for _ in range(10)] == [count] * 10
+            direct.run("COMMIT")
+            harness.wait_until(lambda: direct.one("SELECT n FROM counter") > count, "the write is committed")
+            assert reader.one("SELECT n FROM counter") == count + 1
+
+
+def random_script(generator: random.Random, copies: tuple[str, ...]) -> list[bytes]:
+    sql = generator.choice(copies)
     start = generator.choice((query(sql), ask(sql), parse(sql) + bind() + execute() + FLUSH))
     messages = (GOOD_ROW, BAD_ROW, BAD_ROW, COPY_DONE, message(b"f", b"canceled\0"), SYNC, SYNC, FLUSH, query(SET),
                 ask(SET), UNSYNCED_READ, ask("SELECT 'private'"), query("SELECT 'private'"), FUNCTION_CALL)
@@ -170,7 +230,7 @@ def test_random_messages_around_a_copy(cluster):
             generator = random.Random(seed)
             client = gate.wire()
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-                for part in random_script(generator):
+                for part in random_script(generator, (COPY, COPY, COPY_TO_VIEW, f"{COPY}; {COPY}")):
                     client.send(part)
                     if generator.random() < 0.5:
                         time.sleep(generator.choice((0.0001, 0.003)))  # varies how far the server has come
@@ -178,3 +238,13 @@ def test_random_messages_around_a_copy(cluster):
             client.abort()
             assert_unaffected(neighbor)
     cluster.run("TRUNCATE copied")
+
+
+def test_random_messages_that_the_server_reads_after_their_client_has_left(cluster):
+    with Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as neighbor, cluster.primary.session() as direct:
+        for seed in range(SEED, SEED + SCRIPTS // 4):
+            request, *messages = random_script(random.Random(seed), (BLOCKED_COPY, BLOCKED_FAILING_COPY))
+            with abandoned_copy(gate, direct, request) as client:
+                client.send(*messages)
+                time.sleep(0.003)  # pgtorii discards messages that arrive together with the disconnect
+            assert_unaffected(neighbor)
