@@ -35,12 +35,14 @@ def hash_files(names: Iterable[str], prefix: str = "") -> str:
 
 
 class Source:
-    """The files that results depend on. Python test modules and those of test/support affect only their users."""
+    """The files that results depend on. Test modules, those of test/support and READMEs affect only their users."""
 
     def __init__(self):
         files = set(checks.files("*"))
         modules = {name for name in files if Path(name).match("test_*.py")}
         support = {name for name in files if Path(name).match("test/support/*.py")}
+        self._readmes = {name for name in files if Path(name).name == "README.md"}
+        self._readme_readers = {name for name in modules | support if 'README.md"' in (checks.ROOT / name).read_text()}
         stems = {name: Path(name).stem for name in modules | support}
         self._references = {}
         for name in files:
@@ -50,21 +52,24 @@ class Source:
                 self._references[name] = {module for module, stem in stems.items() if stem in words}
             elif name.endswith("CMakeLists.txt"):
                 self._references[name] = {module for module in support if module in text}
-        self._python_hash = hash_files(modules | support)
+        self._checks_hash = hash_files(files)
         # Hash the module names too: otherwise a part of test/run that has passed would never run a new module.
-        self.shared_hash = hash_files(self._with_dependencies(files - modules - support),
+        self.shared_hash = hash_files(self._with_dependencies(files - modules - support - self._readmes),
                                       prefix=" ".join(sorted(modules)))
-        self._module_hashes = [(stems[name].removeprefix("test"), hash_files(self._with_dependencies({name})))
-                               for name in sorted(modules)]
+        self._module_hashes = [(stems[name].removeprefix("test"), self._hash_module(name)) for name in sorted(modules)]
+
+    def _hash_module(self, name: str) -> str:
+        used = self._with_dependencies({name})
+        return hash_files(used | self._readmes if used & self._readme_readers else used)
 
     def _with_dependencies(self, names: set[str]) -> set[str]:
         more = names.union(*(self._references.get(each, ()) for each in names))
         return names if more == names else self._with_dependencies(more)
 
     def hash_of(self, part: str, test: str) -> str:
-        """Identifies the modules of a test. Its name ends with that of its module; the checks read all modules."""
+        """Identifies the modules of a test. Its name ends with that of its module; the checks read all files."""
         if part == "checks":
-            return self._python_hash
+            return self._checks_hash
         return "".join(digest for suffix, digest in self._module_hashes if f"_{test}".endswith(suffix))
 
 

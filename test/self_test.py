@@ -224,6 +224,17 @@ class Release(InDirectory):
             self.assertEqual([each for each in ran if each.startswith("long")], [f"long.{each}" for each in repeated])
             self.assertIn("checks.c", ran)
 
+    def test_a_changed_readme_repeats_only_the_tests_that_read_one(self):
+        (self.scripts / "support").mkdir()
+        for name, text in {"test_a.py": "import pages", "test_b.py": "", "support/pages.py": 'open("README.md")',
+                           "README.md": ""}.items():
+            (self.scripts / name).write_text(text)
+        self.release(0)
+        (self.scripts / "README.md").write_text("new figures")
+        ran = self.release(0, "long passed 3 0 0")
+        self.assertEqual([each for each in ran if each.startswith("long")], ["long.a"])
+        self.assertIn("checks.c", ran)
+
     def test_a_new_module_runs_in_parts_that_have_passed(self):
         self.release(0)
         (self.scripts / "test_d.py").touch()
