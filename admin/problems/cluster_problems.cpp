@@ -127,20 +127,30 @@ public:
                 each.hint.find("pgtorii rejoin") != std::string::npos)
                 each.hint += " On a host that pgtorii init has set up, each start of PostgreSQL "
                              "runs rejoin, and pgtorii-rejoin.service restarts a former primary.";
-        }
-        // Delay the reports: a switchover passes through states that would be problems if they
-        // lasted.
-        if (record_.plan.is_active() && record_.plan.is_switchover) {
-            for (auto& each : problems_) {
-                if (each.code != "failover_blocked")
-                    each.grace = std::max<clock::duration>(each.grace, switchover_grace);
-            }
+            if (is_transient(each))
+                each.grace = std::max<clock::duration>(each.grace, transient_grace);
         }
         return std::move(problems_);
     }
 
 private:
-    static constexpr std::chrono::seconds switchover_grace{30};
+    static constexpr std::chrono::seconds transient_grace{30};
+
+    /// Returns true if a successful change of primary passes through this state, so that it is a
+    /// problem only if it lasts. Standbys are repointed and attached after the promotion.
+    bool is_transient(const problem& found) const
+    {
+        if (record_.plan.is_active() && record_.plan.is_switchover)
+            return found.code != "failover_blocked";
+        const auto* const server = evidence_.find(found.node);
+        if (!server || !server->is_standby()) return false;
+        const auto& node = record_.node(found.node);
+        const bool is_rejoining = node.needs_repointing || node.needs_follow_command ||
+                                  node.state == ha::node_state::former_primary;
+        return found.code == "standby_sealed" ||
+               (is_rejoining &&
+                (found.code == "standby_not_streaming" || found.code == "node_down"));
+    }
 
     void inspect_outage()
     {

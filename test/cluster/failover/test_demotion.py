@@ -11,6 +11,7 @@ from scenario import PCP_DONE, PROMOTE_COMMAND, AdminGate, is_standby, kill, pre
 from test_switchover import stream_through_slot
 from test_watchdog import writes
 from test_watchdog_record import AdminTrio
+from web import Web
 
 
 @contextlib.contextmanager
@@ -79,6 +80,32 @@ def test_a_standby_that_was_down_follows_the_new_primary_after_a_demotion():
             assert gate.ask("J", node) == PCP_DONE
             wait_for_topology(gate, node, *{0, 1, 2} - {node})
         assert "diverged" not in gate.log.since()
+
+
+def test_a_successful_switchover_reports_no_problem():
+    for standbys, settings in ((1, {}), (2, {}), (2, {"synchronous_mode": "strict"})):
+        with restartable_cluster(standbys, **settings) as (_, gate, _):
+            nodes, done, reported = set(range(standbys + 1)), threading.Event(), set()
+            rest = Web(gate)
+
+            def problems() -> set[tuple]:
+                return {(each["code"], each["node"]) for each in rest.get("/api/problems").json["problems"]}
+
+            def watch():
+                while not done.wait(0.01):
+                    reported.update(problems())
+
+            def switch_there_and_back():
+                try:
+                    for node in (1, 0):
+                        assert gate.ask("J", node) == PCP_DONE
+                        wait_for_topology(gate, node, *nodes - {node})
+                finally:
+                    done.set()
+            wait_for_topology(gate, 0, *nodes - {0})
+            gate.until(lambda: not problems(), "the cluster is healthy")
+            harness.run_in_parallel(watch, switch_there_and_back)
+            assert not reported
 
 
 def test_without_synchronize_slots_a_switchover_creates_and_drops_slots():

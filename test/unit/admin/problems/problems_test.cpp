@@ -1,4 +1,5 @@
 #include "admin/problems/certificate_problems.hpp"
+#include "admin/problems/cluster_problems.hpp"
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/problem_list.hpp"
 #include "admin/problems/server_problems.hpp"
@@ -52,6 +53,39 @@ TEST_CASE("A condition is listed only after it has outlasted its grace period wi
     CHECK(codes_of(list.update({election}, moment_at_second(12s)).appeared) == "a");
     list.update({{.code = "a", .grace = 60s}}, moment_at_second(13s));
     CHECK(codes_of(list.current()) == "a");
+}
+
+TEST_CASE("A standby gets time to follow a new primary before it is reported")
+{
+    configuration conf;
+    conf.cluster.mode = config::clustering_mode::streaming_replication;
+    ha::cluster_view view;
+    ha::cluster_evidence seen;
+    for (const int id : {0, 1}) {
+        view.nodes.emplace_back().id = id;
+        auto& server = seen.servers.emplace_back();
+        server.config.id = id;
+        server.config.is_configured = server.answers = server.has_facts = true;
+        server.facts.in_recovery = id == 1;
+        conf.cluster.nodes.push_back(server.config);
+    }
+    ha::cluster_record record{.primary = 0};
+    const auto listed_after = [&](std::chrono::seconds delay) {
+        problem_list list;
+        for (const auto time : {0s, delay})
+            list.update(find_cluster_problems(conf, view, seen, record), moment_at_second(time));
+        return codes_of(list.current());
+    };
+    CHECK(listed_after(0s) == "standby_not_streaming");
+    record.edit(1).needs_repointing = true;
+    CHECK(listed_after(29s).empty());
+    CHECK(listed_after(30s) == "standby_not_streaming");
+    seen.servers[1].facts.seal = "1";
+    view.nodes[1].status = ha::node_status::down;
+    CHECK(listed_after(29s).empty());
+    CHECK(listed_after(30s) == "standby_sealed node_down");
+    seen.servers[1].answers = false;
+    CHECK(listed_after(0s) == "node_down");
 }
 
 TEST_CASE("A certificate is reported shortly before it expires")
