@@ -1,5 +1,6 @@
 #include "ha/failover/primary_tracking.hpp"
 
+#include "ha/failover/failover_candidate.hpp"
 #include "ha/record/replication.hpp"
 #include "ha/record/synchronous.hpp"
 

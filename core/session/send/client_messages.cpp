@@ -18,6 +18,7 @@
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/commit_marks.hpp"
+#include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
