@@ -3,6 +3,7 @@
 The reference for the protocol is PostgreSQL's own SHOW, and for the rows the same command as a simple query.
 """
 
+import contextlib
 import os
 import random
 import re
@@ -48,8 +49,17 @@ def reply_summary(answer: wire.Answer) -> tuple:
     return answer.kinds, answer.error and answer.error["C"], answer.status
 
 
+@contextlib.contextmanager
+def client_with_stable_status(cluster, **settings):
+    """SHOW POOL_STATUS includes each node's lag, and its status, which changes shortly after the first connection."""
+    with Gate(cluster, sr_check_period=0, **settings) as gate, gate.wire() as client:
+        client.query("SELECT 1")
+        harness.wait_until(lambda: all(row[3] == "up" for row in client.query("SHOW POOL_NODES").rows), "all are up")
+        yield client
+
+
 def test_every_command_returns_what_a_simple_query_returns(cluster):
-    with Gate(cluster) as gate, gate.wire() as client:
+    with client_with_stable_status(cluster) as client:
         for sql in (*(f"SHOW pool_{each}" for each in SHOW_POOL_SUFFIXES), "PGPOOL SHOW ALL", "pgpool show port;",
                     "EXPLAIN (ROUTE) SELECT * FROM t"):
             described = client.ask(parse(sql, sql), describe_statement(sql), SYNC)
@@ -75,7 +85,7 @@ def test_a_prepared_command_runs_at_each_execute_and_only_then(cluster):
 
 
 def test_rows_are_fetched_in_parts(cluster):
-    with Gate(cluster, pool_mode="transaction") as gate, gate.wire() as client:
+    with client_with_stable_status(cluster, pool_mode="transaction") as client:
         wanted = client.query("SHOW POOL_STATUS").rows
         first = client.ask(request_without_sync("BEGIN"), parse("SHOW POOL_STATUS"), bind(portal="p"), execute("p", 2),
                            SYNC)
