@@ -5,6 +5,7 @@ PGTORII_SUITE_SOURCES may name a directory with folders named after the source p
 """
 
 import contextlib
+import fcntl
 import os
 import re
 import shutil
@@ -30,12 +31,15 @@ _errors: dict[str, str] = {}
 
 def get_all() -> None:
     """Gets what the suites need; no other function here uses the network."""
-    _fetch_installed_version(SERVER, SERVER, _unpack_source)
-    _fetch_installed_version(HEADERS, SERVER, _unpack_package)
-    for source, package in DRIVERS.items():
-        _fetch_installed_version(source, package, _unpack_source)
-    _fetch_from_release({"python-django": _unpack_source, "libpgjava": _unpack_source,
-                         "libpostgresql-jdbc-java": _unpack_package})
+    CACHE_DIRECTORY.mkdir(exist_ok=True)
+    with (CACHE_DIRECTORY / "lock").open("w") as lock:  # suites start concurrently, and each fetches what is missing
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        _fetch_installed_version(SERVER, SERVER, _unpack_source)
+        _fetch_installed_version(HEADERS, SERVER, _unpack_package)
+        for source, package in DRIVERS.items():
+            _fetch_installed_version(source, package, _unpack_source)
+        _fetch_from_release({"python-django": _unpack_source, "libpgjava": _unpack_source,
+                             "libpostgresql-jdbc-java": _unpack_package})
 
 
 def tree_of(name: str) -> Path:
@@ -107,7 +111,6 @@ def _unpack_package(wanted: str, target: Path, *options: str) -> None:
 @contextlib.contextmanager
 def atomic_directory(target: Path):
     """Yields a temporary directory and renames it on success, so an interrupted run leaves no partial result."""
-    CACHE_DIRECTORY.mkdir(exist_ok=True)
     unfinished = target.with_name(f"{target.name}.new")
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir()
