@@ -78,7 +78,7 @@ class Case:
     title: str
     fail: Callable[[Faults], None]
     layout: Layout = Layout()
-    prepare: Callable[[Faults], None] | None = None  # runs a few health checks before the failure
+    prepare: Callable[[Faults], None] | None = None  # Called early enough for health checks to see its effect.
     is_silent: bool = False  # The failure closes no connection, so a proxy may notice it only by a timeout.
     has_direct_writer: bool = False
 

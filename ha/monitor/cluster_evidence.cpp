@@ -1,4 +1,5 @@
-// Derives facts from successive probes of a server.
+// Compares successive probes of each server to detect a restart, a replaced server and progress,
+// and collects the results in the cluster_evidence on which failover decisions are based.
 
 #include "ha/monitor/cluster_state.hpp"
 

@@ -120,8 +120,8 @@ task<bool> begin_on_next_primary(connection_access session)
     co_return false;
 }
 
-/// The transaction has lost its connection to the primary before the request was sent. Returns
-/// false if the client is gone or has received an error.
+/// Moves a transaction that has lost its connection to the next primary, or fails it if it cannot
+/// move. Returns false if the client is gone or has received an error.
 task<bool> handle_lost_primary(connection_access session, unit_route& route,
                                connection_search& search)
 {

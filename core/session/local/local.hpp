@@ -16,7 +16,7 @@ runtime::task<request_outcome> answer_with_memcached(local_answer_access session
 /// Waits for the standby to catch up, so that its result can be cached. Refuses a request that was
 /// canceled meanwhile.
 runtime::task<request_outcome> wait_to_record(local_answer_access session, const unit& request);
-/// Tries the query cache for the second segment of a request whose first segment only described a
+/// Tries the query cache for the Bind and Execute of a request that has so far only described a
 /// statement on `link`. Returns true if all messages before the Sync have been answered.
 runtime::task<bool> answer_after_describe(local_answer_access session, const unit& request,
                                           const unit_route& route, const server_link& link);

@@ -67,7 +67,7 @@ TEST_CASE("The same seed gives the same simulation")
         one.run();
         other.run();
         CHECK(one.describe() == other.describe());
-        CHECK(one.trace() == other.trace());
+        CHECK(one.event_hash() == other.event_hash());
     }
 }
 

@@ -100,7 +100,7 @@ public:
         return clock::time_point{clock::duration{of.offset + run}};
     }
     /// Returns a hash of all events so far.
-    std::uint64_t trace() const { return trace_; }
+    std::uint64_t event_hash() const { return event_hash_; }
     /// Returns the node that can make decisions, or -1.
     int leader()
     {
@@ -181,7 +181,7 @@ private:
 
     std::priority_queue<event> events_;
     std::uint64_t event_count_ = 0;
-    std::uint64_t trace_ = 0;
+    std::uint64_t event_hash_ = 0;
     instant now_ = 0;
     instant connection_delay_ = 0;
     const bool traces_ = std::getenv("PGTORII_TRACE") != nullptr;
@@ -203,7 +203,7 @@ inline void watchdog_simulator::handle_next_event()
     auto next = std::move(const_cast<event&>(events_.top()));  // pop() doesn't look at the bytes
     events_.pop();
     now_ = next.at;
-    trace_ = (trace_ ^ static_cast<std::uint64_t>(now_)) * 0x100000001b3 + next.number;
+    event_hash_ = (event_hash_ ^ static_cast<std::uint64_t>(now_)) * 0x100000001b3 + next.number;
     if (next.kind == what::alarm) return on_alarm(next.alarm, next.node);
     auto& self = at(next.node);
     const bool is_before_crash = next.kind == what::written && next.incarnation != self.incarnation;

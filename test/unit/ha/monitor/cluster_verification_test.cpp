@@ -56,7 +56,7 @@ TEST_CASE("A discovered server is verified against ALWAYS_PRIMARY")
     cluster.see(started_at(primary(0, 2), "rw"));
     REQUIRE(gets_sessions(cluster.node(1)));
     CHECK(!cluster.node(1).may_be_several);
-    const auto generation = cluster.node(1).generation_max;
+    const auto open_connection_generation = cluster.node(1).generation_max;
 
     SECTION("another server at its address is not used")
     {
@@ -82,7 +82,8 @@ TEST_CASE("A discovered server is verified against ALWAYS_PRIMARY")
     SECTION("in a failover it keeps its connections for a while")
     {
         cluster.see(started_at(primary(0, 3), "new"));
-        CHECK((!gets_sessions(cluster.node(1)) && cluster.view().is_valid(1, generation)));
+        CHECK((!gets_sessions(cluster.node(1)) &&
+               cluster.view().is_valid(1, open_connection_generation)));
         cluster.pass(6s);
         cluster.see(own);
         CHECK(!cluster.node(1).is_valid());
