@@ -182,8 +182,10 @@ def test_a_pause_starts_the_transaction_and_its_timeout(cluster):
 
 def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
     """idle_session_timeout would otherwise close the primary's connection."""
-    def count_open_transactions() -> int:
-        return cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'")
+    def open_transactions() -> set[tuple]:
+        with cluster.primary.session() as primary:
+            return set(primary.rows("SELECT pid, xact_start FROM pg_stat_activity"
+                                    " WHERE state = 'idle in transaction' AND usename = 'member'"))
 
     def run_case(stage: Stage, rest: tuple[str, ...], written: str) -> None:
         stage.define(TABLE)
@@ -192,13 +194,15 @@ def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
         cluster.servers[1].freeze()
         try:
             client.send(*map(wire.query, (READ, *rest)))
-            harness.wait_until(count_open_transactions, "the primary shows the transaction", seconds=20)
+            started = harness.wait_until(open_transactions, "the primary shows the transaction", seconds=20)
         finally:
             cluster.servers[1].thaw()
         for request in (READ, *rest):
             assert bool(client.answer().error) == ("/ 0" in request), request
-        assert count_open_transactions() == 0
+        assert not started & open_transactions()
         assert stage.oracle("SELECT concat(max(v)) FROM t") == written
+        # A catalog lookup may begin at any time, in a short transaction of the same user.
+        harness.wait_until(lambda: not open_transactions(), "no transaction is left open")
 
     play(cluster, run_case, UNCACHED, {"commit": (("COMMIT",), ""), "write": ((WRITE, "COMMIT"), "seller7"),
                                        "rollback": ((WRITE, "ROLLBACK"), ""),
