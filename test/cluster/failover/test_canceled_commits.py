@@ -51,7 +51,7 @@ def proxy_without_standby(cluster: harness.Cluster, **settings):
             yield gate
         finally:
             stream_from(cluster.servers[1], cluster.primary.port)
-            cluster.primary.wait_for_backends(IN_SYNC_REP_WAIT, 0)
+            harness.wait_until(lambda: not cluster.primary.count_backends(IN_SYNC_REP_WAIT), "no commit is waiting")
 
 
 def start_waiting_commits(cluster: harness.Cluster, gate: AdminGate, forms: list[list]) -> list[Wire]:

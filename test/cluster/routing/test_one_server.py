@@ -177,7 +177,8 @@ def test_a_lost_portal_asks_for_a_retry_on_the_primary(cluster):
             stage.run(client, "BEGIN")
             assert client.ask(opening).one == "standby"
             cause_recovery_conflict(cluster)
-            cluster.standbys[0].wait_for_backends("state = 'idle in transaction'", 0)
+            harness.wait_until(lambda: not cluster.standbys[0].count_backends("state = 'idle in transaction'"),
+                               "the conflict has ended the standby's transaction")
             answer = client.ask(use)
             assert (answer.error["C"], answer.status) == ("40001", "E"), answer.error
             assert "conflict with recovery" in answer.error["D"]
