@@ -120,8 +120,8 @@ task<bool> begin_on_next_primary(connection_access session)
     co_return false;
 }
 
-/// Moves a transaction that has lost its connection to the next primary, or fails it if it cannot
-/// move. Returns false if the client is gone or has received an error.
+/// The transaction lost its connection before this request was sent. Moves it to the next primary,
+/// or else fails it. Returns false if the client is gone or has received an error.
 task<bool> handle_lost_primary(connection_access session, unit_route& route,
                                connection_search& search)
 {
