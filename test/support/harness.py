@@ -598,6 +598,8 @@ class Server:
                         f" AND application_name <> 'harness' AND ({condition})")
 
     def wait_for_backends(self, condition: str, count: int = 1) -> None:
+        """Waits until at least `count` connections fulfil the condition."""
+        assert count > 0, "a wait for at least 0 backends would return at once"
         wait_until(lambda: self.count_backends(condition) >= count, f"{self.name} has {count} with {condition}")
 
     def _accepts(self) -> bool:
