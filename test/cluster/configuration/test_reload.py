@@ -141,8 +141,8 @@ def test_standbys_are_removed_and_added_under_load(cluster):
                 if server:
                     gate.until(lambda s=server: gate.one(PORT_QUERY) == s.port, "the new node serves reads")
                 else:
-                    cluster.servers[node].wait_for_backends(
-                        "backend_type = 'client backend' AND pid <> pg_backend_pid()", 0)
+                    harness.wait_until(lambda n=node: not cluster.servers[n].count_backends(),
+                                       "the connections to the removed node are closed")
                 load.wait_for_writes()
             assert "it is the primary" in reload(gate, 3, **backend(0, None))
             assert load.errors == {} and node_ids(gate) == [0, 1, 2]
