@@ -79,6 +79,9 @@ def test_statements_up_to_a_large_analyze_bytes_max_are_analyzed(cluster):
     def run_case(stage):
         stage.define(TABLES)
         client = stage.client()
+        # With causal reads, a pgtorii that has just started uses the primary until it finds the standby current.
+        harness.wait_until(lambda: stages.outcome(client, "SELECT inet_server_port()") == str(cluster.standbys[0].port),
+                           "the standby serves reads")
         expect(client, long_select(LONGER, "inet_server_port()"), str(cluster.standbys[0].port))
         run(client, long_insert(0))
         stage.warm_up(client, READ)
