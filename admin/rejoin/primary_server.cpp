@@ -21,6 +21,7 @@ constexpr std::chrono::seconds query_timeout{30};
 constexpr const char* facts_sql = R"(
 SELECT v.* FROM pg_current_wal_flush_lsn() lsn, left(pg_walfile_name(lsn), 8) tli, LATERAL (VALUES
   ('position', (lsn - '0/0')::text),
+  ('insert_position', (pg_current_wal_insert_lsn() - '0/0')::text),
   ('timeline', tli),
   ('history', pg_read_file('pg_wal/' || tli || '.history', 0, 16777216, true)),
   ('system', (SELECT to_hex(system_identifier) FROM pg_control_system())),
@@ -65,6 +66,7 @@ primary_facts parse_facts(std::string_view output)
     facts.history =
         parse_history(values["history"], static_cast<std::uint32_t>(number("timeline", 16)));
     facts.position = number("position", 10);
+    facts.insert_position = number("insert_position", 10);
     facts.version_directory =
         fmt::format("PG_{}_{}", number("version", 10) / 10'000, number("catalog", 10));
     for (const auto* const name : standby_limits) facts.limits[name] = number(name, 10);

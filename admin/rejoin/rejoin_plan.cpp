@@ -92,7 +92,9 @@ std::string why_primary_may_be_stale(const local_facts& local, const primary_fac
         return "it was promoted or restored independently of the primary";
     if (local_timeline < current) return {};
     if (!local.is_standby) return "it is not a standby, and is on the primary's own timeline";
-    if (local.control.position > primary.position) return "it has more WAL than the primary";
+    // pg_rewind makes the primary's insert LSN the minimum recovery point, flushed or not.
+    const auto limit = local.control.is_backup ? primary.insert_position : primary.position;
+    if (local.control.position > limit) return "it has more WAL than the primary";
     return {};
 }
 

@@ -15,7 +15,8 @@ namespace pgtorii::admin::rejoin {
 struct primary_facts {
     std::uint64_t system_identifier = 0;
     timeline_history history{};
-    std::uint64_t position = 0;  ///< The WAL flush LSN.
+    std::uint64_t position = 0;         ///< The WAL flush LSN.
+    std::uint64_t insert_position = 0;  ///< The WAL insert LSN.
     wal_segments segments{};
     bool writes_full_pages = true;
     bool has_checkpoint_on_timeline = true;  ///< The latest checkpoint is on the current timeline.

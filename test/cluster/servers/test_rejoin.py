@@ -195,6 +195,17 @@ def add_tablespace(cluster: Cluster) -> None:
     cluster.gate.start()
 
 
+def test_a_rewound_server_is_not_ahead_of_a_primary_with_unflushed_wal():
+    with Cluster() as cluster:
+        cluster.diverge()
+        cluster.fail_over()
+        cluster.new.run("CHECKPOINT")  # or else rejoin requests one, which flushes the WAL
+        with cluster.new.session() as conn:
+            conn.run("BEGIN")
+            conn.run("INSERT INTO t VALUES (0, 'not committed')")
+            cluster.assert_rejoins(cluster.old, "pg_rewind")
+
+
 def test_a_crashed_primary_is_rewound_and_keeps_its_own_files():
     with Cluster() as cluster:
         old = cluster.old

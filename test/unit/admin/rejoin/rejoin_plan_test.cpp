@@ -117,6 +117,18 @@ TEST_CASE_METHOD(after_failover, "rejoin needs a base backup if pg_rewind cannot
     CHECK(forbids_start());
 }
 
+TEST_CASE_METHOD(after_failover, "Only a rewound server may be ahead of the primary's flush LSN")
+{
+    make_current_standby();
+    local.sender = upstream::primary;
+    local.control.position = primary.insert_position = primary.position + 64;
+    CHECK(chosen_action() == action::refuse);
+    local.control.is_backup = true;
+    CHECK(chosen_action() == action::nothing);
+    local.control.position += 8;
+    CHECK(chosen_action() == action::refuse);
+}
+
 TEST_CASE_METHOD(after_failover, "rejoin protects a server that may have the latest data")
 {
     auto on_request = action::base_backup;
