@@ -102,8 +102,13 @@ public:
     void on_availability(availability state, clock::time_point now);
     availability own_availability() const { return availability_; }
     /// Whether this leader can hand over to a node that accepts clients, and that is not draining
-    /// unless this node accepts none.
+    /// unless this node accepts none. A draining leader ignores nodes that would hand the
+    /// leadership back because they cannot reach the primary.
     bool has_successor(clock::time_point now) const;
+    /// Whether this leader can hand over to a node that accepts clients and reaches `server`, by a
+    /// probe that began at `since` or later.
+    bool has_successor_that_reaches(int server, clock::time_point since,
+                                    clock::time_point now) const;
     /// Reports whether all trusted_servers respond, which allows_half_votes requires.
     void on_trusted_servers_checked(bool all_respond) { trusted_servers_respond_ = all_respond; }
     /// Sets this node's health check results, which are sent to the leader.
@@ -313,6 +318,8 @@ private:
     {
         return handover_ && handover_->at == handover_progress::step::revoking;
     }
+    bool can_take_over(const peer& other, clock::time_point now) const;
+    bool would_hand_back(const peer& other) const;
     bool can_be_successor(const peer& other) const;
     const peer* best_successor() const;
     void enter(handover_progress::step next);

@@ -30,6 +30,12 @@ bool has_recent_vip_failure(const peer_status& peer, clock::time_point now)
     return vip_failure_of(peer) >= now - vip_failure_window;
 }
 
+bool cannot_reach(const std::vector<server_report>& reports, int server)
+{
+    const auto found = std::ranges::find(reports, server, &server_report::node);
+    return found != reports.end() && found->found == server_report::reachability::unreachable;
+}
+
 }  // namespace
 
 void consensus::on_availability(availability state, clock::time_point now)
@@ -39,14 +45,39 @@ void consensus::on_availability(availability state, clock::time_point now)
     finish();
 }
 
+bool consensus::can_take_over(const peer& other, clock::time_point now) const
+{
+    return now < other.acknowledged_at + 2 * config_.times.heartbeat &&
+           is_eligible_leader(other.info) && !has_recent_vip_failure(other.info, now);
+}
+
+/// Returns true if this node reaches the primary and the peer does not.
+bool consensus::would_hand_back(const peer& other) const
+{
+    const int primary = persistent_.state.memory.primary;
+    return cannot_reach(other.info.reports, primary) && !cannot_reach(reports_, primary);
+}
+
 bool consensus::has_successor(clock::time_point now) const
 {
     const auto worst =
         accepts_clients(availability_) ? availability::serving : availability::draining;
     return std::ranges::any_of(peers_, [&](const peer& each) {
-        return now < each.acknowledged_at + 2 * config_.times.heartbeat &&
-               is_eligible_leader(each.info) && each.info.state() <= worst &&
-               !has_recent_vip_failure(each.info, now);
+        return can_take_over(each, now) && each.info.state() <= worst &&
+               !(availability_ == availability::draining && would_hand_back(each));
+    });
+}
+
+bool consensus::has_successor_that_reaches(int server, clock::time_point since,
+                                           clock::time_point now) const
+{
+    return std::ranges::any_of(peers_, [&](const peer& each) {
+        const auto& info = each.info;
+        const auto report = std::ranges::find(info.reports, server, &server_report::node);
+        return can_take_over(each, now) && accepts_clients(info.state()) &&
+               report != info.reports.end() &&
+               report->found == server_report::reachability::answers &&
+               info.reported_at - report->age >= since;
     });
 }
 
@@ -85,7 +116,7 @@ bool consensus::should_step_down_for_vip(clock::time_point now) const
     return std::ranges::any_of(peers_, [&](const peer& each) {
         const bool answers = now < each.acknowledged_at + 2 * config_.times.heartbeat;
         return answers && each.info.status && can_be_successor(each) &&
-               accepts_clients(each.info.state()) &&
+               accepts_clients(each.info.state()) && !would_hand_back(each) &&
                !has_recent_vip_failure(each.info, *vip_failing_since_);
     });
 }
@@ -116,13 +147,15 @@ bool consensus::can_be_successor(const peer& other) const
     return is_eligible_leader(other.info) && other.confirmed == persistent_.state.id;
 }
 
-/// Chooses the next leader. Prefers a node that will serve at the virtual IP, then one that is not
-/// draining, then one that can inherit grants, then the oldest failure to set the virtual IP, then
-/// the highest wd_priority. Returns null if no suitable node has answered in this step.
+/// Chooses the next leader. Prefers a node that accepts clients, then one that reaches the primary,
+/// then one that can set the virtual IP, then one that is not draining, then one that can inherit
+/// grants, then the oldest failure to set the virtual IP, then the highest wd_priority. Returns
+/// null if no suitable node has answered in this step.
 const consensus::peer* consensus::best_successor() const
 {
     const auto rank = [this](const peer_status& info) {
         return std::tuple{!accepts_clients(info.state()),
+                          cannot_reach(info.reports, persistent_.state.memory.primary),
                           has_recent_vip_failure(info, now_),
                           info.state(),
                           !info.status,

@@ -30,7 +30,10 @@ std::vector<server_report> reports_of(const cluster_evidence& observed, clock::t
         if (!each.config.is_configured || reports.size() == agreed_state::server_count_max)
             continue;
         const bool is_unreachable = each.is_lost && !each.is_detached;
-        const auto age = std::chrono::ceil<std::chrono::milliseconds>(now - each.probed_at);
+        // While a health check is being retried, the report is as old as the last answer.
+        const bool is_retried = each.is_absent && !is_unreachable;
+        const auto age = std::chrono::ceil<std::chrono::milliseconds>(
+            now - (is_retried ? each.progress.answered_at : each.probed_at));
         reports.push_back({.node = each.config.id,
                            .found = is_unreachable ? server_report::reachability::unreachable
                                                    : server_report::reachability::answers,
@@ -81,19 +84,22 @@ bool only_peers_reach_primary(const cluster_evidence& observed, int primary, con
     if (primary < 0 || id >= observed.servers.size()) return false;
     const auto& server = observed.servers[id];
     if (!server.is_lost || server.is_detached) return false;
-    std::size_t reaching_peer_count = 0;
-    std::size_t voting = 0;  // peers that would vote for a node that reaches it
-    for (const auto& peer : self.peers()) {
-        if (!self.is_alive(peer, now)) continue;
-        const auto found = std::ranges::find(peer.reports, primary, &server_report::node);
+    // A single successor is enough, because this node votes for it. But if the majority cannot
+    // reach the primary, a failover is due instead.
+    return self.has_successor_that_reaches(primary, clock::time_point::min(), now) &&
+           (quorum_reaches(primary, self, now) || !majority_cannot_reach(server, self, {}, now));
+}
+
+bool quorum_reaches(int server, const consensus& leader, clock::time_point now)
+{
+    const auto count = std::ranges::count_if(leader.peers(), [&](const peer_status& peer) {
+        const auto found = std::ranges::find(peer.reports, server, &server_report::node);
         const bool reaches = found != peer.reports.end() &&
                              found->found == server_report::reachability::answers &&
                              peer.reported_at >= now - report_delay;
-        if (reaches) ++reaching_peer_count;
-        if (reaches || peer.is_witness) ++voting;
-    }
-    // Stepping down helps only if those peers can elect one of themselves.
-    return reaching_peer_count > 0 && voting >= self.votes_needed();
+        return leader.is_alive(peer, now) && (reaches || peer.is_witness);
+    });
+    return static_cast<std::size_t>(count) >= leader.votes_needed();
 }
 
 }  // namespace pgtorii::ha

@@ -23,9 +23,13 @@ server_set unreachable_standbys(const cluster_evidence& observed, const consensu
 cluster_evidence apply_peer_votes(cluster_evidence observed, const consensus& leader,
                                   down_rules rules, clock::time_point now);
 
-/// Returns true if enough peers reach the primary while this node does not, so it should step down.
+/// Returns true if this leader cannot reach the primary, a node that can take over reaches it, and
+/// the majority does not report it down.
 bool only_peers_reach_primary(const cluster_evidence& observed, int primary, const consensus& self,
                               clock::time_point now);
+
+/// Returns true if the witnesses and the peers that reach the server are a quorum by themselves.
+bool quorum_reaches(int server, const consensus& leader, clock::time_point now);
 
 /// Returns true if more than half of the nodes have failed to reach the server, in probes that
 /// began after `since`.

@@ -33,8 +33,6 @@ constexpr clock::duration tick_period = 250ms;
 constexpr std::chrono::seconds state_write_timeout = 5s;
 /// The time allowed for sending the last messages at shutdown.
 constexpr clock::duration shutdown_send_delay = 50ms;
-/// A leader that steps down because it cannot reach the primary is ineligible for up to this long.
-constexpr clock::duration isolation_period = 60s;
 
 void log_watchdog(message_level level, const std::string& message, const std::string& detail,
                   const std::string& hint = {})
@@ -207,8 +205,8 @@ awaitable<void> watchdog::hand_over(std::string why)
     }
 }
 
-/// Like hand_over(), for a node that keeps running. It is ineligible while isolation_reason_ is
-/// set.
+/// Like hand_over(), for a node that keeps running. It is ineligible while isolated_ has a
+/// reason.
 awaitable<void> watchdog::step_down(std::string why)
 {
     co_await hand_over(std::move(why));
@@ -329,25 +327,14 @@ void watchdog::report_servers()
         const auto objection = why_cannot_serve_alone(serve_alone_primary_, newest(), observed);
         if (!objection.empty()) stop_serving_alone(objection);
     }
-    if (!isolation_reason_.empty() && (observed.primary >= 0 || now >= isolation_until_)) {
-        isolation_reason_.clear();
-        update_eligibility();
+    switch (isolated_.step(observed, consensus_, now)) {
+    case isolated_leader::action::none: break;
+    case isolated_leader::action::become_eligible: update_eligibility(); break;
+    case isolated_leader::action::step_down:
+        if (!std::exchange(is_stepping_down_, true))
+            tasks_.spawn([this, why = isolated_.reason()] { return step_down(why); });
+        break;
     }
-    const int primary = consensus_.agreed().memory.primary;
-    const bool is_isolated = can_decide() && !newest().is_closed && observed.primary < 0 &&
-                             only_peers_reach_primary(observed, primary, consensus_, now);
-    if (!is_isolated) {
-        isolated_since_.reset();
-        return;
-    }
-    // Wait, because the peers may not have noticed the failure yet.
-    if (!isolated_since_) isolated_since_ = now;
-    if (now < *isolated_since_ + 2 * config_.consensus.times.election) return;
-    isolation_reason_ =
-        fmt::format("it cannot reach the primary (node {}), but other watchdog nodes can", primary);
-    isolation_until_ = now + isolation_period;
-    if (!std::exchange(is_stepping_down_, true))
-        tasks_.spawn([this] { return step_down(isolation_reason_); });
 }
 
 /// Processes the output of the consensus and wakes the main loop. Call it after each event outside
@@ -553,7 +540,7 @@ void watchdog::update_eligibility()
     const auto& reason = !network_failure_.empty()      ? network_failure_
                          : !disk_failure_.empty()       ? disk_failure_
                          : !life_check_failure_.empty() ? life_check_failure_
-                                                        : isolation_reason_;
+                                                        : isolated_.reason();
     consensus_.set_ineligible(reason, boot_now());
     flush_and_wake();
 }

@@ -11,6 +11,7 @@
 #include "ha/view/refusal.hpp"
 #include "ha/vip/address_io.hpp"
 #include "ha/watchdog/command_broadcast_io.hpp"
+#include "ha/watchdog/isolated_leader.hpp"
 #include "ha/watchdog/leader_decisions_io.hpp"
 #include "ha/watchdog/leader_proposals_io.hpp"
 #include "ha/watchdog/life_check_io.hpp"
@@ -175,6 +176,7 @@ private:
     const down_rules rules_;
     bool promotes_;  // automatic failover is configured
     outvoted_leader outvoted_{2 * config_.consensus.times.election};
+    isolated_leader isolated_{config_.consensus.times.election};
     std::optional<clock::time_point> no_quorum_since_;
     int serve_alone_primary_ = -1;  // the primary while pcp_serve_alone applies; otherwise -1
     write_permission permission_{.level = write_permission::kind::closed};
@@ -183,11 +185,8 @@ private:
     std::string network_failure_;     // trusted_servers don't answer
     std::string disk_failure_;        // a write of the state file hangs
     std::string life_check_failure_;  // the client port or the interfaces are down
-    std::string isolation_reason_;    // peers reach the primary, but this node does not
-    clock::time_point isolation_until_{};
-    std::optional<clock::time_point> isolated_since_;  // since when only peers reach the primary
-    bool is_vip_released_ = false;   // the virtual IP stays released even during a lease
-    bool is_stepping_down_ = false;  // a leader handover is in progress
+    bool is_vip_released_ = false;    // the virtual IP stays released even during a lease
+    bool is_stepping_down_ = false;   // a leader handover is in progress
     bool is_stopping_ = false;
     bool has_had_leader_ = false;  // since this process started
     bool has_led_ = false;         // this node has used its lease since the last election

@@ -6,6 +6,7 @@ In each test, clients write continuously through the virtual IP, and its holder 
 import contextlib
 import os
 import signal
+import subprocess
 import time
 
 import harness
@@ -171,6 +172,24 @@ def test_one_host_that_cannot_reach_the_primary_causes_no_failover(cluster):
             leader = world.trio.wait_for_leader(world.trio.others(world.leader))
         world.assert_held_by(leader)
         assert not world.cluster.primary.one("SELECT pg_is_in_recovery()"), "the other nodes could reach the primary"
+
+
+def test_a_leader_that_is_cut_off_from_the_host_of_the_primary_hands_over():
+    lan = Lan("gate0", "gate1", "gate2", "client")
+    with HostedCluster(lan, ["gate0", "gate1", "gate2"], synchronous_standby_names="ANY 1 (*)") as cluster:
+        prepare(cluster)
+        with WatchdogUnderLoad(cluster) as world:
+            beside_primary = world.trio.gates[0]
+            if world.leader is beside_primary:
+                subprocess.run([Gate.program, "handover", "-f", beside_primary.conf], check=True)
+            first = world.trio.wait_for_leader()
+            third, = world.trio.others(beside_primary, first)
+            lan.cut(first.host, beside_primary.host)
+            assert world.trio.wait_for_leader([third]) is third
+            world.writers.wait_for_writes()
+            world.assert_held_by(third)
+            assert world.trio.wait_for_leader([beside_primary, third]) is third
+            assert not cluster.primary.one("SELECT pg_is_in_recovery()")
 
 
 def test_writes_resume_after_leader_and_primary_fail_at_once():

@@ -112,5 +112,18 @@ TEST_CASE("A leader detects that only it cannot reach the primary, also with a w
     three.crash(2);
     three.run_for(12 * second);
     send_report(1 - leader, server_report::reachability::answers);
-    CHECK_FALSE(only_leader_lacks_primary());
+    CHECK(only_leader_lacks_primary());  // and with the vote of the leader
+    CHECK_FALSE(quorum_reaches(0, three.machine(leader), three.local(three.at(leader))));
+}
+
+TEST_CASE("While a health check is retried, the report has the age of the last answer")
+{
+    const pgtorii::clock::time_point now{100s};
+    server_evidence server;
+    server.progress.answered_at = now - 7s;
+    server.probed_at = now - 1s;
+    server.is_absent = true;
+    CHECK(reports_of({.servers = {server}}, now).front().age == 7s);
+    server.is_lost = true;
+    CHECK(reports_of({.servers = {server}}, now).front().age == 1s);
 }
