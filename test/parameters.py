@@ -12,7 +12,8 @@ READERS_IN_CONFIG = ("parameters/settings.cpp", "parameters/database_names.cpp")
 READ_AT_LOAD = {"replication_mode": "load/cross_checks.cpp", "heartbeat_port": "load/load.cpp"}
 # These files only display parameters, so their reads do not count.
 DISPLAY_ONLY_FILES = re.compile(r"admin/(check/|init/|show/pool_status)")
-PARAMETER_ROW = re.compile(r"^    (?:row|slot)<[^>]*?(\w+)>\((.*?)(?=^    (?:row|slot)<|^};)", re.MULTILINE | re.DOTALL)
+PARAMETER_ROW = re.compile(r"^    (?:(?:row|slot)<[^>]*?|auto_row<&settings::)(\w+)(?:, [^>]*, \d+)?>\("
+                           r"(.*?)(?=^    (?:auto_row|row|slot)<|^};)", re.MULTILINE | re.DOTALL)
 
 
 def without_comments(text):

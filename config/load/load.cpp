@@ -72,7 +72,6 @@ public:
         finish_backends();
         finish(outcome_.values.watchdog_nodes, &watchdog_node::wd_port);
         finish(outcome_.values.heartbeats, &heartbeat::heartbeat_port);
-        outcome_.values.has_causal_reads_timeout = places_.contains("causal_reads_timeout");
         warn_of_repeated();
         warn_of_ineffective();
         for (const auto& found : cross_check(outcome_.values)) {

@@ -48,6 +48,9 @@ struct word {
 inline constexpr std::int64_t int_max = std::numeric_limits<std::int32_t>::max();
 inline constexpr std::int64_t int64_max = std::numeric_limits<std::int64_t>::max();
 
+/// The value, held as text, of an integer parameter that leaves the choice to pgtorii.
+inline constexpr std::string_view auto_text = "auto";
+
 /// A row of the table.
 struct parameter {
     std::string_view name;
@@ -63,6 +66,7 @@ struct parameter {
     config::slots slots = slots::none;
     pattern_syntax patterns = pattern_syntax::names;  ///< Of a list of patterns.
     bool takes_suffix = true;            ///< A number may have a unit written behind it.
+    bool takes_auto = false;             ///< An integer may also be auto_text.
     bool is_password = false;            ///< SHOW prints stars.
     bool is_octal = false;               ///< SHOW prints an octal number.
     bool is_pair_list = false;           ///< Items are "left:right".

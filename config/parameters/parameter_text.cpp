@@ -51,6 +51,8 @@ std::string explained(const parameter& row)
 
 std::string written_default(const parameter& row)
 {
+    // A value for one node overrides the parameter without an index, even if both are the default.
+    if (row.slots != slots::none && find_plain(row.name) != nullptr) return {};
     if (parse_value(row, indexed_name(row, 0), row.default_text).has_error()) return {};
     if (row.kind != kind::text && row.kind != kind::text_list) return std::string(row.default_text);
     std::string text = "'";

@@ -128,11 +128,11 @@ constexpr parameter load_balancing_rows[] = {
         .range(1, 10000)
         .at_reload()
         .ours(),
-    row<&settings::causal_reads_timeout>(
-        "causal_reads_timeout", "100ms",
+    auto_row<&settings::causal_reads_timeout, &settings::has_causal_reads_timeout, 100>(
+        "causal_reads_timeout",
         "Maximum time that a causal read waits for a standby to replay the required WAL before it "
-        "is sent to the primary; 0 disables waiting. Unless the file sets this parameter, reads "
-        "wait only if the primary has no weight or causal_reads is cluster.")
+        "is sent to the primary; 0 disables waiting. With auto, a read waits up to 100ms, but only "
+        "if the primary has no weight or causal_reads is cluster.")
         .range(0, 3600000)
         .at_reload()
         .ours(),

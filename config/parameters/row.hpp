@@ -162,6 +162,23 @@ constexpr row_builder row(std::string_view name, std::string_view default_text,
     return built;
 }
 
+/// An integer parameter without an index that may also be "auto", which is its default. `Member` is
+/// then `AutoNumber`, and the flag `IsGiven` is false.
+template <auto Member, auto IsGiven, std::int64_t AutoNumber>
+constexpr row_builder auto_row(std::string_view name, std::string_view meaning)
+{
+    row_builder built = row<Member>(name, auto_text, meaning);
+    built.takes_auto = true;
+    built.get = [](const settings& values, std::size_t) {
+        return values.*IsGiven ? load(values.*Member) : value{std::string{auto_text}};
+    };
+    built.set = [](settings& values, std::size_t, const parameter& declared, const value& given) {
+        values.*IsGiven = std::holds_alternative<std::int64_t>(given);
+        return store_any(values.*Member, declared, values.*IsGiven ? given : value{AutoNumber});
+    };
+    return built;
+}
+
 /// An indexed parameter: member `Member` of the elements of the vector `Slots`. Reading one that is
 /// not there gives an empty element's value; writing makes it.
 template <auto Slots, auto Member>

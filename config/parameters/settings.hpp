@@ -182,8 +182,6 @@ struct settings {
     std::string config_directory;
     /// Not a parameter: the users, such as sr_check_user, whose passwords came from pool_passwd.
     std::vector<std::string> users_from_pool_passwd;
-    /// Not a parameter: the file sets causal_reads_timeout, and so asks for a wait.
-    bool has_causal_reads_timeout = false;
 
     // connections
     string_list listen_addresses;
@@ -432,6 +430,7 @@ struct settings {
     bool causal_reads_by_table{};
     std::chrono::milliseconds causal_reads_poll{};
     std::chrono::milliseconds causal_reads_timeout{};
+    bool has_causal_reads_timeout{};              ///< False if causal_reads_timeout is auto.
     std::int64_t repair_bytes_max{};              ///< Zero: no repair.
     int repair_memory_size{};                     ///< Statements.
     std::chrono::seconds repair_memory_expire{};  ///< Zero: never.

@@ -118,9 +118,13 @@ std::optional<long double> read_number(const char* text, const char*& rest)
 boost::system::result<value, problem> parse_integer(const parameter& row, std::string_view name,
                                                     const std::string& text)
 {
+    if (row.takes_auto && equals_ignoring_case(text, auto_text))
+        return value{std::string{auto_text}};
     const char* rest = text.c_str();
     const auto number = read_number(text.c_str(), rest);
-    if (!number) return invalid(name, text, unit_hint(row));
+    if (!number)
+        return invalid(name, text,
+                       (row.takes_auto ? "Write auto or a number. " : "") + unit_hint(row));
     const auto suffix_text =
         trimmed(std::string_view(rest, static_cast<std::size_t>(&*text.end() - rest)));
     long double native = *number;

@@ -467,3 +467,15 @@ def test_after_a_promotion_nothing_is_known_of_the_past():
                 # The other standby follows nobody: it has the old timeline, and will never have what comes now.
                 for _ in range(5):
                     assert newly_written_is_seen(client), (mode, behind.name)
+
+
+def test_writing_the_default_of_the_timeout_changes_nothing(cluster):
+    with Gate(cluster, weights=(1, 1, 1), causal_reads="global", user_redirect_preference_list=".*:standby") as gate:
+        assert gate.one("PGPOOL SHOW causal_reads_timeout") == "auto"
+        for value in ("100ms", "auto"):
+            gate.reload(causal_reads_timeout=value)
+            assert gate.one("PGPOOL SHOW causal_reads_timeout") == value
+        with gate.wire() as client, paused(*cluster.standbys):
+            number = next(_numbers)
+            by_query(client, number)
+            assert client.query(is_seen(number)).one == "1"

@@ -65,6 +65,7 @@ TEST_CASE("Damaged files never crash the loader, and what it accepts is in range
         for_each_parameter([&](const section&, const parameter& row) {
             for (std::size_t i = 0; i < slot_count(outcome.values, row); ++i) {
                 const auto held = row.get(outcome.values, i);
+                if (row.takes_auto && to_text(row, held) == auto_text) continue;
                 const auto* number = std::get_if<std::int64_t>(&held);
                 const bool is_unset = number != nullptr && *number == 0;
                 if (row.kind == kind::integer && !is_unset &&

@@ -63,3 +63,18 @@ TEST_CASE("The sample file has every parameter, with its meaning, in lines that 
     CHECK(sample.find("# logdir is an old name of work_dir.\n") != std::string::npos);
     CHECK(sample.find("No effect here: one process serves all clients") != std::string::npos);
 }
+
+TEST_CASE("Writing the listed defaults changes nothing, whatever else the file sets")
+{
+    const std::string own = "backend_hostname0 = 'db'\nbackend_port0 = 5432\n"
+                            "health_check_period = 7\nhealth_check_user = 'check'\n";
+    const auto plain = load_text("plain", own).values;
+    const auto full = load_text("full", uncommented(sample_config()) + own).values;
+    for_each_parameter([&](const section&, const parameter& row) {
+        INFO(row.name);
+        CHECK(row.get(full, 0) == row.get(plain, 0));
+    });
+    CHECK_FALSE(full.has_causal_reads_timeout);
+    CHECK(full.causal_reads_timeout == std::chrono::milliseconds{100});
+    CHECK(load_text("set", "causal_reads_timeout = 100ms").values.has_causal_reads_timeout);
+}
