@@ -9,6 +9,7 @@
 #include "config/parameters/parameter_text.hpp"
 #include "core/command_line.hpp"
 #include "core/usage.hpp"
+#include "routing/rules/decision.hpp"
 
 #include <fmt/format.h>
 
@@ -178,6 +179,19 @@ here. A name that ends in 0 is set once for each node, with the node's ID in pla
     return text + fmt::format("\n## Old names\n\nThese names are still accepted: {}.\n", old_names);
 }
 
+/// Returns the table of routing reasons for docs/troubleshooting.md.
+std::string reasons_table()
+{
+    std::string text = "| Code | Reason | Remedy |\n|---|---|---|\n";
+    for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
+        const auto why = static_cast<routing::reason>(i);
+        text += fmt::format("| `{}` | {} | {} |\n", routing::name_of(why),
+                            markdown_cell(routing::primary_text_of(why)),
+                            markdown_cell(routing::remedy_of(why)));
+    }
+    return text;
+}
+
 /// Returns the bash completion script for subcommands, options, files and server names.
 std::string completion()
 {
@@ -234,6 +248,7 @@ std::optional<std::string> manual_page(std::string_view name)
     if (name == "pgtorii.1") return program_page();
     if (name == "pgtorii-config.5") return config_page();
     if (name == "parameters.md") return parameters_page();
+    if (name == "reasons.md") return reasons_table();
     if (name == "completion.bash") return completion();
     return std::nullopt;
 }

@@ -60,7 +60,8 @@ constexpr option_row options[] = {
     {option_print_sample_config, "print-sample-config", nullptr, "print a commented pgpool.conf",
      ""},
     {option_print_manual, "print-manual", "PAGE",
-     "print a manual page: pgtorii.1, pgtorii-config.5, parameters.md, completion.bash", ""},
+     "print a manual page: pgtorii.1, pgtorii-config.5, parameters.md, reasons.md, completion.bash",
+     ""},
 };
 
 std::string joined(std::string_view program, const usage_form& form)

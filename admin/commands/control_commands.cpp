@@ -65,9 +65,9 @@ report show_status(control_client& process, const options&)
          std::ranges::all_of(items(watchdog, "members"), [](const auto& each) {
              return field(each, "is_local") != true || text(each, "trouble").empty();
          }));
-    const bool is_ready =
-        has_joined &&
-        (is_witness || field(body_or_throw(process.get("/api/overview")), "ready") == true);
+    const auto overview = is_witness ? json::value{} : body_or_throw(process.get("/api/overview"));
+    const bool is_ready = has_joined && (is_witness || field(overview, "ready") == true);
+    status.as_object()["load_balancing"] = field(overview, "load_balancing");
     status.as_object()["ready"] = is_ready;
     return {status, status_text(status),
             is_ready && items(status, "problems").empty() ? exit_success : exit_failure};

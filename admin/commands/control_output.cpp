@@ -145,6 +145,26 @@ std::string watchdog_text(const json::value& watchdog)
     return lines;
 }
 
+std::string load_balancing_text(const json::value& balancing)
+{
+    constexpr std::size_t reason_count_max = 3;
+    if (field(balancing, "measured") != true)
+        return "Load balancing is not measured, because query_stats_size is 0.\n";
+    auto lines = fmt::format("Load balancing (since {})\n", text(balancing, "since"));
+    if (field(balancing, "standby_share").is_null()) return lines + "No statements yet.\n";
+    lines +=
+        fmt::format("Standbys: {:.1f}% of {:.3f} s of server time\n",
+                    100 * number(balancing, "standby_share"), number(balancing, "server_seconds"));
+    const auto& reads = items(balancing, "primary_reads");
+    if (!reads.empty()) lines += "Reads on the primary:\n";
+    for (std::size_t i = 0; i < std::min(reads.size(), reason_count_max); ++i) {
+        lines +=
+            fmt::format("{:5.1f}%  {} ({})\n        HINT:  {}\n", 100 * number(reads[i], "share"),
+                        text(reads[i], "why"), text(reads[i], "reason"), text(reads[i], "remedy"));
+    }
+    return lines;
+}
+
 std::string problems_text(const json::array& problems)
 {
     if (problems.empty()) return "No problems.\n";
@@ -285,6 +305,9 @@ std::string status_text(const json::value& status)
     if (!items(status, "servers").empty()) lines += servers_text(status) + "\n";
     if (const auto& watchdog = field(status, "watchdog"); field(watchdog, "is_on") == true)
         lines += watchdog_text(watchdog) + "\n";
+    if (const auto& balancing = field(status, "load_balancing");
+        !balancing.is_null() && items(status, "servers").size() > 1)
+        lines += load_balancing_text(balancing) + "\n";
     if (field(status, "ready") == false && items(status, "problems").empty())
         return lines + "Not ready: this node is starting, draining or stopping, or waits for a "
                        "leader or a primary.\n";

@@ -145,9 +145,36 @@ void add_databases(metrics_page& page, const core::operations& proxy)
     add("pgtorii_sent_bytes_total", "Bytes sent to clients.", &counts::sent_bytes);
 }
 
+void add_server_time(metrics_page& page, const core::operations& proxy)
+{
+    if (proxy.settings()->query_stats_size == 0) return;
+    const auto seconds = [](std::chrono::duration<double> time) { return time.count(); };
+    const auto& stats = proxy.cluster()->figures();
+    const auto time = stats.total_server_time();
+    const auto on_standbys = time.of(core::time_account::standby);
+    page.begin("pgtorii_statement_seconds_total", "counter",
+               "Time that clients' statements have taken, by the role of the server.");
+    page.add({{"role", "primary"}}, seconds(time.total() - on_standbys));
+    page.add({{"role", "standby"}}, seconds(on_standbys));
+    page.begin("pgtorii_primary_read_seconds_total", "counter",
+               "Time that reads have taken on the primary, by routing reason.");
+    for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
+        const auto why = static_cast<routing::reason>(i);
+        page.add({{"reason", routing::name_of(why)}}, seconds(time.of(core::read_on_primary(why))));
+    }
+    const auto recent = stats.recent_server_time().time;
+    if (const auto share = recent.share_of(recent.of(core::time_account::standby))) {
+        page.begin("pgtorii_standby_time_ratio", "gauge",
+                   "The standbys' share of the server time since the start, the last reload, or "
+                   "the last reset of the query statistics.");
+        page.add({}, *share);
+    }
+}
+
 void add_routes(metrics_page& page, const core::operations& proxy)
 {
-    page.begin("pgtorii_routed_queries_total", "counter", "Queries by routing reason.");
+    page.begin("pgtorii_routed_queries_total", "counter",
+               "Queries by routing reason. statement_kind includes SET, BEGIN and COMMIT.");
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
         page.add({{"reason", routing::name_of(why)}}, proxy.cluster()->figures().reason_count(why));
@@ -348,6 +375,7 @@ std::string metrics_of(const core::operations& proxy, const std::vector<problems
     add_server_states(page, proxy, nodes);
     add_connections(page, proxy, nodes);
     add_routes(page, proxy);
+    add_server_time(page, proxy);
     add_statement_metrics(page, proxy, nodes);
     add_health_and_failovers(page, proxy, nodes);
     add_watchdog(page, proxy.watchdog());

@@ -2,6 +2,7 @@
 
 #include "admin/metrics/metrics.hpp"
 #include "admin/rest/embedded_files.hpp"
+#include "admin/rest/web_balancing.hpp"
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
 #include "admin/show/node_names.hpp"
@@ -125,7 +126,8 @@ awaitable<web_response> get_overview(web_call& call)
         {"paused", proxy.cluster()->paused() != nullptr},
         {"queries", queries},
         {"transactions", transactions},
-        {"routes", std::move(routes)}});
+        {"routes", std::move(routes)},
+        {"load_balancing", load_balancing_of(*proxy.settings(), stats.recent_server_time())}});
 }
 
 awaitable<web_response> get_problems(web_call& call)

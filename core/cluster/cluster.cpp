@@ -190,6 +190,7 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
     apply_password_changes(
         *running, *login_,
         [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); });
+    process_.services.figures.restart_server_time();  // to show the effect of the new settings
     roles_.reconfigure(settings_);
     discovery_->reconfigure(settings_);  // also reconfigures the monitor
     failover_->reconfigure(*settings_);

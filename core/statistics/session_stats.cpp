@@ -118,6 +118,27 @@ std::uint64_t session_stats::reason_count(routing::reason why) const
     return all;
 }
 
+server_time session_stats::total_server_time() const
+{
+    server_time sum;
+    for (const auto& each : workers_) each->statement_time.add_to(sum);
+    return sum;
+}
+
+server_time_period session_stats::recent_server_time() const
+{
+    const std::lock_guard guard{mutex_};
+    server_time_period recent{.time = total_server_time(), .since = restart_.since};
+    recent.time -= restart_.time;
+    return recent;
+}
+
+void session_stats::restart_server_time()
+{
+    const std::lock_guard guard{mutex_};
+    restart_ = {.time = total_server_time()};
+}
+
 std::vector<database_counts> session_stats::databases() const
 {
     const std::lock_guard guard{mutex_};

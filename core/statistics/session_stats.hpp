@@ -4,9 +4,11 @@
 #include "core/commit/commit_rule.hpp"
 #include "core/statistics/census.hpp"
 #include "core/statistics/node_counters.hpp"
+#include "core/statistics/server_time.hpp"
 #include "routing/rules/decision.hpp"
 
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -51,6 +53,7 @@ struct alignas(64) worker_stats {
     /// Requests by routing::reason. The size assumes that local_command is the last reason.
     std::array<relaxed_counter, static_cast<std::size_t>(routing::reason::local_command) + 1>
         reasons;
+    server_time_counters statement_time;
     std::array<relaxed_counter, 3> interrupted_commits;  ///< By commit_outcome.
     std::array<relaxed_counter, 4> rejected_clients;     ///< By client_limit.
     std::array<relaxed_counter, cancel_result_names.size()> cancel_requests;
@@ -129,6 +132,12 @@ struct pool_counts {
     std::array<std::uint64_t, 5> sessions{};  ///< By session_activity.
 };
 
+/// The server time of a period that lasts until now.
+struct server_time_period {
+    server_time time;
+    std::chrono::system_clock::time_point since = std::chrono::system_clock::now();
+};
+
 /// The statistics of all sessions since startup. Any thread.
 class session_stats {
 public:
@@ -149,6 +158,11 @@ public:
     std::uint64_t busy_count(int node) const;
     /// Returns the number of requests that were routed for this reason.
     std::uint64_t reason_count(routing::reason why) const;
+    /// Returns the server time since startup.
+    server_time total_server_time() const;
+    /// Returns the server time since the last call of restart_server_time(), or else since startup.
+    server_time_period recent_server_time() const;
+    void restart_server_time();
     /// Returns how many interrupted commits resolve_commits has given this final outcome.
     std::uint64_t commit_count(commit_outcome outcome) const;
     std::uint64_t rejected_count(client_limit limit) const;
@@ -165,6 +179,7 @@ private:
     using by_user = std::map<std::string, std::unique_ptr<pool_stats[]>, std::less<>>;
     std::map<std::string, by_user, std::less<>> databases_;  // each array is by worker
     std::size_t pool_count_ = 0;
+    server_time_period restart_;  // the total at the last restart; also protected by mutex_
 };
 
 }  // namespace pgtorii::core

@@ -17,7 +17,8 @@ bool statement_timer::statement::may_be_slow() const
 void statement_timer::leave_shortcut(clock::time_point now)
 {
     if (!sole_) return;
-    statements_.push_back({.entry = std::move(sole_), .counts_as = sole_kind_});
+    statements_.push_back(
+        {.entry = std::move(sole_), .counts_as = sole_kind_, .account = sole_account_});
     if (sole_rows_ != unanswered) complete(sole_rows_, now);
 }
 
@@ -93,6 +94,15 @@ void statement_timer::retry(clock::time_point now)
     statements_.resize(answered_count_);
 }
 
+time_account statement_timer::account_of(const statement& done)
+{
+    if (done.part != part::first_fetch && done.part != part::later_fetch) return done.account;
+    const auto portal = std::ranges::find(fetched_portals_, done.portal, &fetched_portal::name);
+    if (portal == fetched_portals_.end()) return done.account;
+    if (done.part == part::first_fetch) portal->account = done.account;
+    return portal->account.value_or(done.account);
+}
+
 void statement_timer::record_one(const statement& done, clock::duration time, clock::duration wait)
 {
     if (!done.entry) return;
@@ -116,15 +126,16 @@ void statement_timer::record_one(const statement& done, clock::duration time, cl
     }
 }
 
-void statement_timer::record()
+void statement_timer::record(server_time_counters& totals)
 {
     const auto answered = batch();
     const auto slow_count = std::ranges::count_if(answered, &statement::may_be_slow);
     const auto share_count = slow_count > 0 ? slow_count : std::ssize(answered);
     for (const auto& each : answered) {
         const bool has_share = slow_count == 0 || each.may_be_slow();
-        record_one(each, has_share ? batch_time() / share_count : clock::duration{},
-                   has_share ? wait_time / share_count : clock::duration{});
+        const auto time = has_share ? batch_time() / share_count : clock::duration{};
+        record_one(each, time, has_share ? wait_time / share_count : clock::duration{});
+        totals.add(account_of(each), time);
     }
     if (!answered.empty()) {
         wait_time = {};

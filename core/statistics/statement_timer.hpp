@@ -3,10 +3,12 @@
 #include "core/base/clock.hpp"
 #include "core/prepared/prepared_statements.hpp"
 #include "core/statistics/query_table.hpp"
+#include "core/statistics/server_time.hpp"
 #include "routing/sql/statement_facts.hpp"
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -34,6 +36,7 @@ public:
         std::uint64_t rows = 0;     ///< Until the completion: the row limit of the Execute.
         routing::statement_kind kind = routing::statement_kind::unparsed;
         execution_kind counts_as = execution_kind::local;
+        time_account account = time_account::no_server;
         statement_timer::part part = part::whole;
         std::int16_t node = -1;
         std::uint32_t portal = 0;  ///< For a fetch, the hash of the portal's name.
@@ -51,21 +54,24 @@ public:
     // A shortcut for the usual request, which has one statement and is not logged. The functions
     // after leave_shortcut(), except retry() and discard(), require that there is no sole
     // statement.
-    void add_sole(query_table::handle entry, execution_kind counts_as, clock::time_point now)
+    void add_sole(query_table::handle entry, execution_kind counts_as, time_account account,
+                  clock::time_point now)
     {
         sole_ = std::move(entry);
         sole_kind_ = counts_as;
+        sole_account_ = account;
         sole_rows_ = unanswered;
         began_at_ = now;
     }
     bool has_sole() const { return sole_ != nullptr; }
     void complete_sole(std::uint64_t rows) { sole_rows_ = rows; }
-    void record_sole(clock::time_point now)
+    void record_sole(clock::time_point now, server_time_counters& totals)
     {
         const auto done = std::move(sole_);
         if (sole_rows_ == unanswered) return;
         done->row.counts.add(sole_kind_, sole_rows_, now - began_at_);
         done->row.counts.wait_time += wait_time;
+        totals.add(sole_account_, now - began_at_);
     }
     /// Moves the statement of the single-statement shortcut, if there is one, to the general list.
     void leave_shortcut(clock::time_point now);
@@ -115,8 +121,8 @@ public:
         return std::span{statements_}.subspan(recorded_count_, answered_count_ - recorded_count_);
     }
     clock::duration batch_time() const { return answered_at_ - began_at_; }
-    /// Adds the batch to the statistics.
-    void record();
+    /// Adds the batch to the query statistics and to `totals`.
+    void record(server_time_counters& totals);
     /// Forgets all statements without recording them.
     void discard();
     /// Forgets all statements and portals, so that another session can use the timer.
@@ -128,14 +134,18 @@ private:
         std::uint32_t name = 0;  // a hash of the portal's name
         execution_kind counted_as = execution_kind::local;
         clock::duration time{};
+        /// The account of the first fetch, which later fetches share.
+        std::optional<time_account> account{};
     };
     static constexpr std::uint64_t unanswered = ~std::uint64_t{0};
 
+    time_account account_of(const statement& done);
     void record_one(const statement& done, clock::duration time, clock::duration wait);
 
     query_table::handle sole_;  // set only while the single-statement shortcut is in use
     std::uint64_t sole_rows_ = unanswered;
     execution_kind sole_kind_ = execution_kind::local;
+    time_account sole_account_ = time_account::no_server;
     clock::time_point began_at_{};
     clock::time_point answered_at_{};
     std::vector<statement> statements_;  // the recorded, the answered, then the unanswered ones

@@ -65,6 +65,10 @@ enum class reason : std::uint8_t {
 /// Words for operators, e.g. "the transaction has written": the one text for the log, EXPLAIN
 /// (ROUTE) and `pgtorii route`.
 std::string_view text_of(reason why);
+/// Like text_of(), for a read that has run on the primary.
+std::string_view primary_text_of(reason why);
+/// What lets a standby serve such a read, in whole sentences.
+std::string_view remedy_of(reason why);
 /// A short name for counts and metrics, e.g. "transaction_written".
 std::string_view name_of(reason why);
 /// "primary", "balanced", "local".

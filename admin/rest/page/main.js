@@ -61,6 +61,7 @@ async function refresh() {
     updatedAt = Date.now();
     showHead(overview);
     showOverview(overview);
+    showBalancing(overview.load_balancing);
     showEvents(events);
     showDiagram(overview, servers, watchdog);
     showPlots(samples, servers);

@@ -1,4 +1,4 @@
-// Shows servers, clients, pools, sessions, queries and events.
+// Shows servers, load balancing, clients, pools, sessions, queries and events.
 
 function card(server, samples, problems) {
   const load = samples.servers.find((each) => each.id === server.id)?.statements_per_second ?? [];
@@ -46,6 +46,17 @@ function showOverview(seen) {
   });
   $("routes").replaceChildren(rows.length ? table([["reason"], ["queries", "n"], [""]], rows)
     : make("span", {className: "note"}, "No queries yet."));
+}
+
+function showBalancing({measured, since, server_seconds, standby_share, primary_reads}) {
+  const percent = (share) => `${(share * 100).toFixed(1)} %`;
+  const start = new Date(since).toLocaleString();
+  const parts = [standby_share === null
+    ? make("span", {className: "note"}, measured ? `No statements since ${start}.` : "Not measured, because query_stats_size is 0.")
+    : make("p", {}, make("b", {}, `Standbys: ${percent(standby_share)}`), ` of ${duration(server_seconds)} of server time since ${start}`)];
+  if (primary_reads.length) parts.push(table([["server time", "n"], ["reads on the primary, because"], ["remedy"]],
+    primary_reads.slice(0, 3).map((each) => [percent(each.share), `${each.why} (${each.reason})`, each.remedy])));
+  $("balancing").replaceChildren(...parts);
 }
 
 function showPools({pools}) {

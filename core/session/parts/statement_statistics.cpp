@@ -69,6 +69,18 @@ query_table::handle entry_of(const client& client, const routing::statement_fact
                                  : entry_of(client, facts, sql);
 }
 
+/// Returns the facts of the statement that an EXECUTE or a PREPARE stands for, or else `facts`.
+const routing::statement_facts& executed_facts(const session_record& record,
+                                               const routing::statement_facts& facts)
+{
+    const auto* run = &facts;
+    if (facts.kind == statement_kind::execute) {
+        const auto named = record.prepared.find(facts.name);
+        if (named && named->facts) run = &named->facts->first();
+    }
+    return run->kind == statement_kind::prepare && run->inner ? run->inner->first() : *run;
+}
+
 statement_timer::statement make_timed_statement(const client& client, const session_record& record,
                                                 const routing::statement_facts& facts,
                                                 std::string_view sql, statement_target target)
@@ -78,6 +90,7 @@ statement_timer::statement make_timed_statement(const client& client, const sess
                          : entry_of(client, facts, sql),
             .kind = facts.kind,
             .counts_as = target.counts_as,
+            .account = target.account_of(executed_facts(record, facts)),
             .part = facts.kind == statement_kind::prepare ? part::prepare : part::whole,
             .node = static_cast<std::int16_t>(target.node)};
 }
@@ -159,7 +172,7 @@ std::string describe_batch(const statement_timer& timer)
 void record_statements(client& client, statement_timer& timer)
 {
     if (logs_durations(client)) log_if_slow(client, timer);
-    timer.record();
+    timer.record(client.home.figures.statement_time);
 }
 
 statement_timer::statement make_timed_prepared(const client& client, const session_record& record,
@@ -252,7 +265,7 @@ void note_failure(client& client, const session_record& record, unit_at_work& wo
         time_execute(client, record, work, *subject, {});
     if (timer.next() && timer.is_batch_over(now)) record_statements(client, timer);
     timer.fail(now);
-    timer.record();
+    timer.record(client.home.figures.statement_time);
 }
 
 void record_without_server(client& client, const session_record& record, unit_at_work& work,
@@ -262,7 +275,7 @@ void record_without_server(client& client, const session_record& record, unit_at
     if (const bool is_sole = work.items.empty() || work.way.is_single_statement;
         is_sole && time_single_statement(client, work, *work.facts, {.counts_as = kind})) {
         work.timer.complete_sole(rows);
-        return work.timer.record_sole(client.home.loop.now());
+        return work.timer.record_sole(client.home.loop.now(), client.home.figures.statement_time);
     }
     const auto execute = std::ranges::find(work.items, 'E', &request_message::type);
     if (execute == work.items.end())

@@ -16,6 +16,13 @@ namespace pgtorii::core {
 struct statement_target {
     int node = -1;
     execution_kind counts_as = execution_kind::local;
+
+    time_account account_of(const routing::statement_facts& facts) const
+    {
+        if (counts_as == execution_kind::standby) return time_account::standby;
+        if (counts_as > execution_kind::standby) return time_account::no_server;
+        return account_on_primary(facts, static_cast<routing::reason>(counts_as));
+    }
 };
 
 inline statement_target target_on(int node, int main_node, routing::reason reason)
@@ -42,7 +49,8 @@ inline bool times_statements(const client& client)
     if (!facts.is_self_contained || logs_durations(client)) return false;
     auto entry = client.home.queries.find_recent({facts.first().fingerprint, client.query_owner});
     if (!entry) return false;
-    work.timer.add_sole(std::move(entry), target.counts_as, client.home.loop.now());
+    work.timer.add_sole(std::move(entry), target.counts_as, target.account_of(facts.first()),
+                        client.home.loop.now());
     return true;
 }
 /// Starts timing a Query that is about to be sent. Its analysis is `work.facts`.

@@ -330,7 +330,8 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
         if (work.now.is_open_ended() && link.ledger.is_idle()) [[unlikely]]
             work.now.end_failed_copy(session.stream().streaming_bytes() > 0);
         if (work.timer.has_sole())
-            work.timer.record_sole(session.home().loop.now());
+            work.timer.record_sole(session.home().loop.now(),
+                                   session.home().figures.statement_time);
         else if (!work.timer.is_empty())
             note_ready(session.client(), work.timer);
         return on_ready(session, link, *status);

@@ -88,6 +88,7 @@ inquiry_ptr ask_session(const gate_services& services, session_key asker, sessio
 
 void reset_query_statistics(const gate_services& services)
 {
+    services.figures.restart_server_time();
     for (int worker = 0; worker < services.worker_count; ++worker)
         services.run_on(worker, [](session_home& there) { there.queries.reset(); });
 }

@@ -94,6 +94,18 @@ def test_a_login_during_a_refresh_is_not_refused():
         assert (shown_roles(page), denied.text) == (["primary"], "")
 
 
+def test_the_page_shows_the_share_of_the_standbys_and_the_remedies():
+    with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, browser() as page:
+        gate.one("/* app */ SELECT 1")
+        page.get(f"http://127.0.0.1:{gate.rest_port}/")
+        log_in(page, pcp.PASSWORD)
+        card = page.find_element(By.ID, "balancing")
+        harness.wait_until(lambda: "Standbys: 0.0 %" in card.text and "allow_sql_comments" in card.text,
+                           "the share and the remedy are shown")
+        gate.reload(query_stats_size=0)
+        harness.wait_until(lambda: "query_stats_size is 0" in card.text, "the page says that nothing is measured")
+
+
 def test_the_page_fits_a_phone_screen():
     with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, browser(500, 800) as page:
         page.get(f"http://127.0.0.1:{gate.rest_port}/")

@@ -34,3 +34,12 @@ TEST_CASE("docs/parameters.md matches the parameter table")
     INFO("pgtorii --print-manual=parameters.md > docs/parameters.md");
     CHECK((text.str() == manual_page("parameters.md")));
 }
+
+TEST_CASE("docs/troubleshooting.md has the table of routing reasons")
+{
+    const std::ifstream file{PGTORII_SOURCE_DIR "/docs/troubleshooting.md"};
+    std::stringstream text;
+    text << file.rdbuf();
+    INFO("replace the table with the output of pgtorii --print-manual=reasons.md");
+    CHECK(text.str().find("\n\n" + manual_page("reasons.md").value() + "\n") != std::string::npos);
+}

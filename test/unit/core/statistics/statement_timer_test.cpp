@@ -11,6 +11,7 @@ namespace {
 struct timer_fixture {
     query_table table{64 * 1024};
     statement_timer timer;
+    server_time_counters totals;
     const clock::time_point start = clock::time_point{} + 1h;
 
     query_table::handle entry(std::uint64_t id)
@@ -27,7 +28,7 @@ struct timer_fixture {
     }
     void complete(std::uint64_t rows, clock::duration at)
     {
-        if (timer.is_batch_over(start + at)) timer.record();
+        if (timer.is_batch_over(start + at)) timer.record(totals);
         timer.complete(rows, start + at);
     }
 };
@@ -43,7 +44,7 @@ TEST_CASE_METHOD(timer_fixture, "Statements that are answered together share the
     complete(5, 10ms);
     complete(6, 10ms);
     complete(7, 50ms);
-    timer.record();
+    timer.record(totals);
     CHECK(timer.is_empty());
     CHECK((counts(1).calls() == 1 && counts(1).total_time == 0ms));
     CHECK((counts(2).total_time == 5ms && counts(2).wait_time == 2ms && counts(2).rows == 5));
@@ -56,7 +57,7 @@ TEST_CASE_METHOD(timer_fixture, "An error counts for the next statement, and ski
     for (const auto id : {1U, 2U, 3U}) send(id);
     complete(1, 2ms);
     timer.fail(start + 2ms);
-    timer.record();
+    timer.record(totals);
     CHECK((counts(1).calls() == 1 && counts(1).errors() == 0));
     CHECK((counts(2).calls() == 0 && counts(2).errors() == 1));
     CHECK((counts(3).is_empty() && timer.is_empty()));
@@ -67,7 +68,7 @@ TEST_CASE_METHOD(timer_fixture, "An error of the implicit commit counts for the 
     send(1);
     complete(1, 2ms);
     timer.fail(start + 3ms);
-    timer.record();
+    timer.record(totals);
     CHECK((counts(1).calls() == 0 && counts(1).errors() == 1 && counts(1).total_time == 3ms));
 }
 
@@ -77,7 +78,7 @@ TEST_CASE_METHOD(timer_fixture, "The first attempt of a repeated statement count
     timer.retry(start + 7ms);
     send(1, 7ms);
     complete(1, 9ms);
-    timer.record();
+    timer.record(totals);
     CHECK((counts(1).calls() == 1 && counts(1).total_time == 2ms && counts(1).wait_time == 7ms));
 }
 
@@ -88,7 +89,7 @@ TEST_CASE_METHOD(timer_fixture, "A pipeline that is never fully answered loses n
         send(1, i * 1ms);
         complete(1, i * 1ms);
     }
-    timer.record();
+    timer.record(totals);
     CHECK((counts(1).calls() == 10'000 && counts(1).total_time == 10s));
     CHECK(timer.next());
 }
@@ -117,13 +118,13 @@ TEST_CASE_METHOD(timer_fixture, "The fetches from a portal are one execution")
     for (const auto at : {0ms, 100ms, 200ms}) {
         fetch(at);
         complete(20, at + 10ms);
-        timer.record();
+        timer.record(totals);
     }
     CHECK((counts(1).calls() == 1 && counts(1).rows == 60 && counts(1).total_time == 30ms));
     CHECK((counts(1).max_time == 30ms && counts(1).p99_time() == 30ms));
     fetch(300ms);
     timer.fail(start + 310ms);
-    timer.record();
+    timer.record(totals);
     CHECK((counts(1).calls() == 0 && counts(1).errors() == 1 && counts(1).total_time == 40ms));
     timer.forget_portal(7);
     CHECK(timer.part_of_execute(7, false) == statement_timer::part::whole);
@@ -131,13 +132,47 @@ TEST_CASE_METHOD(timer_fixture, "The fetches from a portal are one execution")
 
 TEST_CASE_METHOD(timer_fixture, "A sole statement is counted as any other, also when it fails")
 {
-    timer.add_sole(entry(1), execution_kind::standby, start);
+    timer.add_sole(entry(1), execution_kind::standby, time_account::standby, start);
     timer.complete_sole(3);
-    timer.record_sole(start + 2ms);
-    timer.add_sole(entry(1), execution_kind::standby, start);
+    timer.record_sole(start + 2ms, totals);
+    timer.add_sole(entry(1), execution_kind::standby, time_account::standby, start);
     timer.leave_shortcut(start + 5ms);
     timer.fail(start + 5ms);
-    timer.record();
+    timer.record(totals);
     CHECK((counts(1).calls() == 1 && counts(1).errors() == 1 && counts(1).rows == 3));
     CHECK((counts(1).total_time == 7ms && !timer.has_sole() && timer.is_empty()));
+}
+
+TEST_CASE_METHOD(timer_fixture, "Server time includes statements that fail or have no entry")
+{
+    using routing::reason;
+    const auto add = [this](time_account account, statement_timer::part part, clock::duration at) {
+        timer.add({.entry = nullptr,
+                   .kind = routing::statement_kind::select,
+                   .account = account,
+                   .part = part},
+                  start + at);
+    };
+    add(time_account::standby, statement_timer::part::whole, 0ms);
+    timer.fail(start + 2ms);
+    timer.record(totals);
+    // A later fetch counts for the reason of the first.
+    add(read_on_primary(reason::system_catalog), timer.part_of_execute(0, true), 2ms);
+    timer.complete(1, start + 3ms);
+    timer.record(totals);
+    add(read_on_primary(reason::portal_place), timer.part_of_execute(0, true), 3ms);
+    timer.complete(1, start + 5ms);
+    timer.record(totals);
+    totals.add(read_on_primary(reason::cursor), 5ms);
+    totals.add(time_account::no_server, 7ms);
+
+    server_time time;
+    CHECK_FALSE(time.share_of({}));
+    totals.add_to(time);
+    CHECK(time.share_of(time.of(time_account::standby)) == 0.2);
+    const auto reads = time.reads_on_primary();
+    REQUIRE(reads.size() == 2);
+    CHECK(reads[0].why == reason::cursor);
+    CHECK(reads[1].why == reason::system_catalog);
+    CHECK(reads[1].time == 3ms);
 }

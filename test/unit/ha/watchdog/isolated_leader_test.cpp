@@ -15,8 +15,8 @@ namespace {
 /// Watchdog nodes in front of one primary, each with the part of its driver that uses
 /// isolated_leader. Node 0 leads at first, and a lower ID means a higher priority.
 struct isolation_site : watchdog_simulator {
-    std::set<int> cut_off;  // the nodes that cannot reach the primary
-    std::set<int> idle;     // the nodes that no longer probe it
+    std::set<int> cut_off;      // the nodes that cannot reach the primary
+    std::set<int> idle;         // the nodes that no longer probe it
     int lost_in_handover = -1;  // a node that the network loses when a handover begins
     int step_down_count = 0;
 
