@@ -221,6 +221,7 @@ void gate::join_watchdog(const ha::watchdog_config& config)
         {.get_evidence = [this] { return cluster_->evidence(); },
          .on_permission = [this] { cluster_->publish_view(); },
          .on_agreed = [this](const ha::agreed_state& agreed) { cluster_->adopt(agreed); },
+         .on_taking_address = [this] { cluster_->cover_other_instance(); },
          .decide = [this](ha::proposal wanted) { return cluster_->decide_here(wanted); },
          .execute = [this](ha::cluster_command what,
                            const auto& done) { run_watchdog_command(*this, what, done); }});

@@ -59,6 +59,7 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
         {.get_evidence = [] { return ha::cluster_evidence{}; },
          .on_permission = [] {},
          .on_agreed = [](const ha::agreed_state&) {},
+         .on_taking_address = [] {},
          .decide = [](ha::proposal) -> awaitable<ha::outcome> { co_return witness_refusal(); },
          .execute = [this](ha::cluster_command what,
                            const auto& done) { run_watchdog_command(*this, what, done); }});

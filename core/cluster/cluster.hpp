@@ -91,6 +91,8 @@ public:
     /// Publishes the monitor's view of the servers, restricted if the watchdog does not permit
     /// writes.
     void publish_view();
+    /// Makes causal reads see the writes that the previous holder of the virtual IP has served.
+    void cover_other_instance() { causal_watch_->cover_other_instance(*view_); }
     void adopt(const ha::agreed_state& agreed) { failover_->adopt(agreed); }
     /// Carries out an administrator's request in this process, which is the watchdog leader or has
     /// no watchdog.

@@ -89,6 +89,13 @@ void causal_watch::cover_earlier_writes()
     }
 }
 
+void causal_watch::cover_other_instance(const cluster_view& view)
+{
+    has_seen_primary_ = false;
+    covered_mode_ = config::causality::off;
+    on_view(view);
+}
+
 void causal_watch::reconfigure(const settings_ptr& settings)
 {
     configure(settings);

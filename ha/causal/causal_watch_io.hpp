@@ -45,6 +45,9 @@ public:
     /// The cluster has changed. Before sessions are told: an answer of a former primary must not
     /// meet the ticket of a session that has written to the new one.
     void on_view(const cluster_view& view);
+    /// Counts the writes through another pgtorii like those from before the start. Call it when
+    /// this process takes over that one's clients.
+    void cover_other_instance(const cluster_view& view);
     /// Another configuration, after a reload.
     void reconfigure(const settings_ptr& settings);
     /// For new connections; null: plain text.

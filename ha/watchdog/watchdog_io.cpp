@@ -421,6 +421,7 @@ void watchdog::renew_vip_lease()
     if (!std::exchange(has_led_, true)) {
         log_watchdog(message_level::log,
                      "I am the cluster leader node. Starting escalation process", {});
+        if (!delegate_ip_.empty()) callbacks_.on_taking_address();
     }
     // The lease of a single-node watchdog never ends, so limit the lifetime of the address.
     const auto length = std::min(until - now, config_.consensus.times.election);

@@ -72,6 +72,8 @@ public:
         /// Called when permission() has changed.
         std::function<void()> on_permission;
         std::function<void(const agreed_state&)> on_agreed;
+        /// Called before a new leader adds the virtual IP.
+        std::function<void()> on_taking_address;
         /// Carries out a proposal when this node is the leader.
         leader_proposals::decider decide;
         /// Executes a cluster-wide command on this node.

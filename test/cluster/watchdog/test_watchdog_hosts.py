@@ -12,6 +12,7 @@ import time
 import harness
 from gate import Gate
 from hosts import NETWORK, HostedCluster, HostedProxy, Lan
+from test_causal import paused
 from test_watchdog import NODE_COUNT, Trio
 from witnesses import SCHEMA, AddressWatch, Writers
 
@@ -190,6 +191,24 @@ def test_a_leader_that_is_cut_off_from_the_host_of_the_primary_hands_over():
             world.assert_held_by(third)
             assert world.trio.wait_for_leader([beside_primary, third]) is third
             assert not cluster.primary.one("SELECT pg_is_in_recovery()")
+
+
+def test_causal_reads_see_the_writes_through_the_previous_holder_of_the_virtual_ip():
+    with make_cluster("") as cluster, HostedTrio(cluster.lan, cluster, causal_reads="global",
+                                                 causal_reads_by_table="on") as trio:
+        first = trio.wait_for_leader()
+        first.one("CREATE TABLE counter AS SELECT 1 AS n; SELECT 1")
+        cluster.wait_for_replay()
+        for gate in trio.gates:
+            harness.wait_until(
+                lambda each=gate: each.one("SELECT inet_server_addr() FROM counter") != cluster.primary.address,
+                "a standby serves the reads")
+        with paused(*cluster.standbys):
+            first.one("UPDATE counter SET n = 2 RETURNING n")
+            subprocess.run([Gate.program, "handover", "-f", first.conf], check=True)
+            leader = trio.wait_for_leader()
+            harness.wait_until(lambda: leader.host.has(ADDRESS), "the new leader has the virtual IP")
+            assert leader is not first and leader.one("SELECT n FROM counter") == 2
 
 
 def test_writes_resume_after_leader_and_primary_fail_at_once():
