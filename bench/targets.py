@@ -229,6 +229,22 @@ def with_settings(title: str, workers: int, more: str = "") -> Kind:
                 shares_links=True)
 
 
+def like_pgpool(title: str, more: str = "") -> Kind:
+    """pgtorii with the configuration of the target `pgpool`, and further lines of pgpool.conf."""
+    return Kind(title, title, lambda site: _pgtorii(site, 0, more=more))
+
+
+def run_init(program: Path, cluster: harness.Cluster, port: int) -> Path:
+    """Runs `pgtorii init`, and returns the directory of the configuration that it has written."""
+    files, log = harness.make_directory(), harness.make_directory() / "log"
+    command = [program, "init", "--apply", "-D", files, "-p", str(port),
+               f"host=127.0.0.1 port={cluster.primary.port} user=postgres dbname=postgres"]
+    if harness.wait_for_end(harness.start_process(command, log, as_owner=True)):
+        raise RuntimeError(f"pgtorii init failed:\n{log.read_text()}")
+    cluster.wait_for_replay()
+    return files
+
+
 def from_init(title: str, files: Path, more: str = "") -> Kind:
     """pgtorii with the files that `pgtorii init` has written, except for ports, paths and client passwords."""
     def command(site: Site) -> list[str]:

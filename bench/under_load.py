@@ -4,7 +4,6 @@ import argparse
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 import psycopg2
 
@@ -38,17 +37,6 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
-def run_init(program: Path, cluster: harness.Cluster) -> Path:
-    """Runs `pgtorii init`, and returns the directory of the configuration that it has written."""
-    files, log = harness.make_directory(), harness.make_directory() / "log"
-    command = [program, "init", "--apply", "-D", files, "-p", str(harness.hold_port()),
-               f"host=127.0.0.1 port={cluster.primary.port} user=postgres dbname=postgres"]
-    if harness.wait_for_end(harness.start_process(command, log, as_owner=True)):
-        raise RuntimeError(f"pgtorii init failed:\n{log.read_text()}")
-    cluster.wait_for_replay()
-    return files
-
-
 def main() -> int:
     """Exit status: 0 when all targets ran every scenario, otherwise 1."""
     options = parse_options()
@@ -59,7 +47,8 @@ def main() -> int:
         say("starting PostgreSQL")
         with servers.make_cluster(scale=1, standbys=2) as cluster:
             cluster.primary.run(SCHEMA, dbname=servers.DATABASE)
-            setup = Setup(cluster, run_init(program, cluster), program, options.pgbouncer, options.rounds)
+            init_files = targets.run_init(program, cluster, harness.hold_port())
+            setup = Setup(cluster, init_files, program, options.pgbouncer, options.rounds)
             for name in options.only.split(","):
                 say(name)
                 try:
