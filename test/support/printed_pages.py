@@ -307,7 +307,7 @@ def test_managed_servers(cluster):
     common = re.sub(r"(?m)^backend_\w+\d = .*", "", minimal_config())
     settings = f"{common}\n{endpoint}\n{discovery}\n"
     machine.write("pgpool.conf", settings.replace("db-rw", "db1").replace("db-pods", "db2"))
-    _, explain = blocks_of(ROOT / "docs/troubleshooting.md")
+    _, _, explain = blocks_of(ROOT / "docs/troubleshooting.md")
     with machine.running_proxy():
         harness.wait_until(lambda: "node 1" in machine.run_block(explain), "the discovered standby gets reads")
 
