@@ -32,7 +32,7 @@ def parse_options() -> argparse.Namespace:
     add("--only", metavar="NAME,...", default=",".join(APPLICATIONS), help="some of %(default)s")
     add("--targets", metavar="NAME,...", default=",".join(TARGETS), help="some of %(default)s")
     add("--rounds", type=int, metavar="N", default=1, help="rounds, each with new sessions (%(default)s)")
-    add("--reads", type=int, metavar="N", default=200, help="reading requests in a measurement (%(default)s)")
+    add("--reads", type=int, metavar="N", help="reading requests in a measurement (200 to 2000, by application)")
     add("--lag", type=int, metavar="MS", nargs="?", const=200, default=0,
         help="delay the standbys' replay (by %(const)s ms), and run a migration and a counter beside the load")
     add("--statements", type=int, metavar="N", nargs="?", const=10, default=0,
@@ -49,7 +49,8 @@ def parse_options() -> argparse.Namespace:
         setattr(options, option, names)
         if unknown := [name for name in names if name not in known]:
             parser.error(f"unknown name {unknown[0]!r}; known are {', '.join(known)}")
-    if options.rounds < 1 or options.reads < READS_PER_WRITE or min(options.lag, options.statements) < 0:
+    has_few_reads = options.reads is not None and options.reads < READS_PER_WRITE
+    if options.rounds < 1 or has_few_reads or min(options.lag, options.statements) < 0:
         parser.error(f"--rounds must be 1 or more, --reads {READS_PER_WRITE} or more, and no number negative")
     options.program, options.cache = options.program.resolve(), options.cache.resolve()
     if not options.program.is_file():
@@ -59,7 +60,7 @@ def parse_options() -> argparse.Namespace:
 
 def measure_all(setup: measure.Setup, application: Application, options: argparse.Namespace) -> list[measure.Result]:
     """Returns the results of the targets that have completed all rounds."""
-    results = [measure.Result(application, TARGETS[key]) for key in options.targets]
+    results = [measure.Result(application, TARGETS[key], options.reads or application.reads) for key in options.targets]
     for number in range(options.rounds):
         for result in list(results):
             say(f"{application.title}; {result.target.title}; round {number + 1}")
@@ -75,9 +76,10 @@ def print_results(results: list[measure.Result], options: argparse.Namespace) ->
     """Returns whether pgtorii has met all goals."""
     for result in results if options.statements else ():
         print(*tables.statements(result, options.statements), "", sep="\n")
-    print(*report.markdown(list(tables.summary(results, options.reads, bool(options.lag)))), "", sep="\n")
-    versions = dict.fromkeys(f"{each.application.title} {each.application.version()}" for each in results)
-    print(f"{', '.join(versions)}; {os.cpu_count()} cores; rounds: {options.rounds}, of {options.reads} reads.")
+    print(*report.markdown(list(tables.summary(results, bool(options.lag)))), "", sep="\n")
+    versions = dict.fromkeys(f"{each.application.title} {each.application.version()} ({each.reads} reads)"
+                             for each in results)
+    print(f"{', '.join(versions)}; {os.cpu_count()} cores; rounds: {options.rounds}.")
     for line in sorted({line for each in results for line in proxies.settings_of(each.target, each.application)}):
         if not proxies.has_parameter(options.program, line):
             print(f"This pgtorii lacks a parameter, and was measured without the line {line}.")
@@ -95,7 +97,7 @@ def main() -> int:
     has_failed = False
     try:
         with databases.make_cluster() as cluster:
-            setup = measure.Setup(cluster, options.program, options.reads, options.lag, options.set)
+            setup = measure.Setup(cluster, options.program, options.lag, options.set)
             for key in options.only:
                 try:
                     application = APPLICATIONS[key](options.cache)

@@ -75,6 +75,7 @@ class Application(ABC):
     key: str
     title: str
     items: int  # pages, products or the like, numbered from 1
+    reads = 200  # in a measurement; cheap requests need more, or one periodic query of the proxy would weigh much
     migrated_tables: dict[str, str]  # tables that most requests use, each with its primary key
     settings: tuple[str, ...] = ()  # lines that it needs besides the files of `pgtorii init`
 

@@ -41,6 +41,7 @@ class Directus(Application):
     key = "directus"
     title = "Directus"
     items = ARTICLES
+    reads = 600
     migrated_tables = {"articles": "id", "authors": "id"}
 
     def version(self) -> str:

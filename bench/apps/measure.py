@@ -16,7 +16,7 @@ from apps.proxies import Target
 from apps.spring import Customer, Spring
 from servers import DATABASE
 
-WARM_UP_READS = 40
+WARM_UP_READS_MIN = 40
 
 
 @dataclass(frozen=True)
@@ -25,7 +25,6 @@ class Setup:
 
     cluster: harness.Cluster
     program: Path
-    reads: int
     lag_milliseconds: int
     settings: Sequence[str]  # of the command line
 
@@ -36,6 +35,7 @@ class Result:
 
     application: Application
     target: Target
+    reads: int  # in each measurement
     outcome: Outcome = field(default_factory=Outcome)
     rounds: list[list[server_time.Work]] = field(default_factory=list)
     primary_cpu_seconds: float = 0.0
@@ -56,7 +56,7 @@ def _warmed_up(setup: Setup, result: Result) -> Iterator[tuple[Load, int, int]]:
     with (proxies.running(target, setup.cluster, setup.program, [*known, *setup.settings]) as port,
           application.serving(port) as web_port):
         load = Load(application, web_port, result.outcome, seed=len(result.rounds))
-        load.run(WARM_UP_READS)
+        load.run(max(WARM_UP_READS_MIN, result.reads // 5))
         yield load, port, web_port
 
 
@@ -72,23 +72,24 @@ def measure_shares(setup: Setup, result: Result) -> None:
     postmaster = setup.cluster.primary.process.pid
     with _warmed_up(setup, result) as (load, port, _):
         before = accounting.cpu_seconds(postmaster)
-        load.run(setup.reads)
+        load.run(result.reads)
         result.primary_cpu_seconds += accounting.cpu_seconds(postmaster) - before
         with server_time.logged(setup.cluster) as work:
-            load.run(setup.reads)
+            load.run(result.reads)
         result.rounds.append(work)
         if result.target.is_pgtorii:
             result.pool_queries = _pool_queries(port)
 
 
-def _count(setup: Setup, load: Load, customer: Customer, outcome: Outcome) -> None:
+def _count(setup: Setup, load: Load, customer: Customer, result: Result) -> None:
+    outcome = result.outcome
     done: list[int] = []
 
     def increment(step: int) -> None:
         customer.increment(step)
         done.append(step)
 
-    load.run(setup.reads, [functools.partial(increment, step) for step in range(setup.reads // READS_PER_WRITE)])
+    load.run(result.reads, [functools.partial(increment, step) for step in range(result.reads // READS_PER_WRITE)])
     outcome.increments += len(done)
     outcome.lost_updates += max(0, len(done) - setup.cluster.primary.one("SELECT value FROM counter", dbname=DATABASE))
 
@@ -113,9 +114,9 @@ def measure_with_lag(setup: Setup, result: Result) -> None:
         databases.set_replay_delay(setup.cluster, setup.lag_milliseconds)
         try:
             if isinstance(result.application, Spring):
-                _count(setup, load, Customer(web_port), result.outcome)
+                _count(setup, load, Customer(web_port), result)
             else:
-                load.run(setup.reads)
+                load.run(result.reads)
             with server_time.logged(setup.cluster) as work:
                 load.read_during(functools.partial(_migrate, setup, load, result.application, port))
         finally:

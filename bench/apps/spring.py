@@ -47,6 +47,7 @@ class Spring(Application):
     key = "spring"
     title = "Spring"
     items = PRODUCTS
+    reads = 2000
     migrated_tables = {"product": "id", "review": "id"}
 
     def version(self) -> str:

@@ -29,12 +29,12 @@ def _ratio(work: Sequence[Work], is_elapsed: bool = False) -> float:
     return standby_share(work, is_elapsed) / read_only_share(work, is_elapsed)
 
 
-def summary(results: Sequence[Result], reads: int, has_lag: bool) -> Iterator[list[str]]:
+def summary(results: Sequence[Result], has_lag: bool) -> Iterator[list[str]]:
     """Yields the titles, and a row for each result."""
     yield ["application", "target", "errors", "stale reads", "lost updates", "read-only %", "standbys %", "ratio",
            "by elapsed time", "statements ms", "primary CPU ms"]
     for result in results:
-        outcome, work, all_reads = result.outcome, result.work, reads * len(result.rounds)
+        outcome, work, all_reads = result.outcome, result.work, result.reads * len(result.rounds)
         shares = [100 * standby_share(each) for each in result.rounds]
         spread = f" [{min(shares):.0f}–{max(shares):.0f}]" if len(shares) > 1 and any(shares) else ""
         row = [result.application.title, result.target.title, str(len(outcome.errors)),
