@@ -16,6 +16,9 @@ struct time_limits {
     milliseconds deferred_read = from("PGTORII_TEST_DEFERRED_READ_MS", 200);
     /// The pause after which a session that runs much DDL releases its connections.
     milliseconds ddl_pause = from("PGTORII_TEST_DDL_PAUSE_MS", 20);
+    /// In session pooling, the pause after which a session that has run unknown code is checked for
+    /// state.
+    milliseconds state_check = from("PGTORII_TEST_STATE_CHECK_MS", 1000);
     /// How long a session waits for memcached.
     milliseconds memcached = from("PGTORII_TEST_MEMCACHED_MS", 100);
     /// How long an idle connection is reserved for a session that may call currval(): enough

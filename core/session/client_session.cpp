@@ -151,7 +151,11 @@ void client_session::end_service()
 void client_session::on_view_changed()
 {
     const auto& lease = session_.lease;
-    if (lease.waits_for_view || lease.has_dead_connection() || has_connection_to_close(session_))
+    // A switchover waits for sessions that may have state.
+    const bool must_check =
+        session_.pinning.is_check_due() && session_.cluster().view->leaving >= 0;
+    if (lease.waits_for_view || must_check || lease.has_dead_connection() ||
+        has_connection_to_close(session_))
         wake(event_view);
 }
 

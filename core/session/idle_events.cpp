@@ -44,13 +44,12 @@ bool handle_idle_connection_loss(connection_access session, server_link& link)
     const bool has_transaction = session.transaction().status() != 'I';
     const bool has_specific_error =
         work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
-    if (is_main && has_transaction && !has_unmovable_state(session.lease(), session.pinning()) &&
-        !has_specific_error) {
+    if (is_main && has_transaction && !has_unmovable_state(session) && !has_specific_error) {
         session.cluster().request_health_check(node);
         lose_idle_transaction(session, link);
         return true;
     }
-    if (is_main && (has_transaction || has_unmovable_state(session.lease(), session.pinning()))) {
+    if (is_main && (has_transaction || has_unmovable_state(session))) {
         if (!session.client().is_gone)
             session.client().send_fatal(
                 work.lost_error ? *work.lost_error
@@ -61,7 +60,7 @@ bool handle_idle_connection_loss(connection_access session, server_link& link)
     // No work was in progress, so the next statement simply gets a new connection.
     if (!work.lost_error) session.cluster().request_health_check(node);
     drop_connection(session.client(), session.lease(), work, link);
-    if (is_main) session.pinning().unpin();  // any state left by user code is gone
+    if (is_main) session.pinning().unpin();  // nothing is left that a pin could protect
     return true;
 }
 

@@ -15,6 +15,7 @@
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
+#include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/failure/refused_statement.hpp"
 #include "core/session/finish/finish.hpp"
@@ -114,8 +115,8 @@ task<bool> serve_request(session_state& session, unit request)
 
     // If the request is still unanswered, check out a server connection.
     server_link* link = nullptr;
-    if (result.is_pending())
-        result.take(check_pinned_node(client, session.lease, session.pinning, route));
+    if (result.is_pending() && ends_for_new_primary(session, route.node))
+        result.take(request_outcome::session_ended);
     if (result.is_pending()) {
         if (result.was_in_transaction && route.choice.target == routing::target::balanced)
             avoid_congested_standby(session, route);
@@ -137,8 +138,7 @@ task<bool> serve_request(session_state& session, unit request)
     }
 
     // Send and relay. The stopwatch counts the route, and measures the time on the server.
-    bool bypasses_primary =
-        result.was_in_transaction || has_unmovable_state(session.lease, session.pinning);
+    bool bypasses_primary = result.was_in_transaction || has_unmovable_state(session);
     if (result.is_pending()) {
         bypasses_primary = bypasses_primary && link->node() != session.lease.main_node();
         work.way.reason = route.choice.reason;  // the checkout may have changed the route
@@ -212,8 +212,7 @@ task<bool> serve_pipeline(session_state& session)
         }
     }
     work.pipeline.reset();
-    if (is_on_standby &&
-        (session.transaction.is_open() || has_unmovable_state(session.lease, session.pinning)))
+    if (is_on_standby && (session.transaction.is_open() || has_unmovable_state(session)))
         restart_idle_timeout(session);
     if (!session.transaction.is_open()) work.deferral_limit.reset();
     co_return true;
@@ -267,12 +266,16 @@ task<bool> go_idle(session_state& session, bool& is_over)
     is_over =
         is_session_over(session) || session.idle_time.has_expired(session.transaction.is_open());
     if (is_over) return {};
-    const bool keeps_connections = session.effects.ddl_series.is_under_way() &&
-                                   session.lease.shares_connections() &&
-                                   !session.lease.links.empty() && !session.transaction.is_open() &&
-                                   expects_more_ddl(client, *session.work);
+    bool keeps_connections = session.effects.ddl_series.is_under_way() &&
+                             session.lease.shares_connections() && !session.lease.links.empty() &&
+                             !session.transaction.is_open() &&
+                             expects_more_ddl(client, *session.work);
     if (session.lease.shares_connections() && !keeps_connections && !try_release(session))
         return check_state(session);
+    if (!session.lease.shares_connections() && is_state_check_due(session)) [[unlikely]] {
+        keeps_connections = postpones_state_check(client, *session.work);
+        if (!keeps_connections) return check_state(session);
+    }
     // Read now what a function may have set on a standby, which could be lost while the client is
     // idle.
     if (session.effects.may_have_unknown_state() &&

@@ -1,5 +1,6 @@
 #include "core/session/session_report.hpp"
 
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 
 #include <algorithm>
@@ -11,23 +12,24 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns true if session state will keep the session on its server. In transaction pooling, the
-/// state check after a transaction may still end a pin.
+/// Returns true if session state will keep the session on its server. A state check that is due may
+/// still find that there is none.
 bool has_lasting_state(report_access session, const session_facts& facts)
 {
     const auto& pins = session.pinning();
     const auto* const listener = session.lease().listener();
     if (pins.state_description().empty() || (listener && listener->is_pin_brief)) return false;
     if (facts.activity == session_activity::leaving) return false;
-    return facts.activity == session_activity::idle || pins.is_permanent() ||
-           !session.lease().shares_connections();
+    if (session.lease().shares_connections())
+        return facts.activity == session_activity::idle || pins.is_permanent();
+    return pins.has_state() || (has_unmovable_state(session) && !pins.is_check_due());
 }
 
 /// Reports what keeps the session on a server, for commands that wait for it to leave.
 void report_pinning(report_access session, session_facts& facts)
 {
     if (!session.client().is_logged_in || session.lease().links.empty()) return;
-
+    const int state_node = has_unmovable_state(session) ? session.pinning().state_node() : -1;
     if (session.transaction().status() != 'I') {
         facts.bound_node = session.transaction().node();
         facts.bound_by = bound_by_transaction;
@@ -38,11 +40,10 @@ void report_pinning(report_access session, session_facts& facts)
         facts.bound_node =
             may_use_primary ? session.transaction().request_node() : session.work().now.node();
         // State stays on the primary while a standby serves a read.
-        if (session.pinning().has_state()) facts.bound_node = session.pinning().state_node();
+        if (state_node >= 0) facts.bound_node = state_node;
         facts.bound_by = bound_by_statement;
-    } else if (session.pinning().has_state() || session.pinning().is_pinned()) {
-        facts.bound_node = session.pinning().has_state() ? session.pinning().state_node()
-                                                         : session.lease().links.front()->node();
+    } else if (state_node >= 0 || session.pinning().is_pinned()) {
+        facts.bound_node = state_node >= 0 ? state_node : session.lease().links.front()->node();
         facts.bound_by = bound_by_statement;
     }
     if (facts.bound_node >= 0 && has_lasting_state(session, facts))

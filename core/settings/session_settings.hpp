@@ -52,6 +52,7 @@ public:
     bool can_record(std::string_view sql) const;
     bool has_savepoint() const { return has_savepoint_; }
     bool is_certain() const { return is_certain_ && !is_overfull_; }
+    bool is_certain_after_rollback() const { return is_certain_; }
     /// What a link that stands at `version` lacks, in order; to be run as simple queries. Only for
     /// a record that `is_in_order`.
     std::vector<std::string> statements_after(std::uint64_t version) const;

@@ -8,6 +8,7 @@
 #include "routing/sql/transaction_time.hpp"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 namespace pgtorii::routing {
@@ -254,6 +255,19 @@ void statement_reader::add_relation(const tree_object& range_var, bool is_target
     if (is_target) facts_.targets.push_back(facts_.relations.back());
 }
 
+namespace {
+
+/// Called without OVER, such a name is that of a user's function.
+bool is_window_function(std::string_view name)
+{
+    constexpr auto names = std::to_array<std::string_view>(
+        {"cume_dist", "dense_rank", "first_value", "lag", "last_value", "lead", "nth_value",
+         "ntile", "percent_rank", "rank", "row_number"});
+    return std::ranges::binary_search(names, name);
+}
+
+}  // namespace
+
 void statement_reader::add_function(const tree_object& call)
 {
     auto name = name_in(call, "funcname");
@@ -266,7 +280,10 @@ void statement_reader::add_function(const tree_object& call)
         facts_.tells_moment = true;
     }
     facts_.functions.push_back(note_name(name.schema(), name.last()));
-    const bool may_be_builtin = name.schema().empty() || name.schema() == "pg_catalog";
+    const bool lacks_window =
+        is_window_function(name.last()) && !has(call, "over") && !flag_in(call, "agg_within_group");
+    const bool may_be_builtin =
+        name.schema().empty() ? !lacks_window : name.schema() == "pg_catalog";
     const auto effect = may_be_builtin ? effect_of_builtin(name.last()) : function_effect::unknown;
     if (name.last() == "pg_prepared_statement") facts_.lists_statements = true;
     if (may_be_builtin && asks_of_server(name.last())) facts_.asks_of_server = true;

@@ -191,14 +191,15 @@ bool may_change_literals(session_record& record, const routing::statement_facts&
 
 void pin(pinning_access session, const char* reason, pin_end until, std::uint8_t state_kinds)
 {
-    if (!session.lease().shares_connections()) return;
     session.work().now.pins = true;
-    session.pinning().pin(reason, until, state_kinds);
+    session.pinning().suspect_state(reason, session.lease().main_node(), until);
+    if (session.lease().shares_connections()) session.pinning().pin(reason, state_kinds);
 }
 
 pin_end unpin_condition_for_unknown_function(const client& client)
 {
     const bool uses_state_check =
+        client.mode == config::pool_mode::session ||
         client.settings->pin_unknown_functions == config::unknown_function_policy::audit;
     return uses_state_check ? pin_end::audit : pin_end::discard;
 }
@@ -225,7 +226,7 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
     auto& effects = session.effects();
     auto& pinning = session.pinning();
     const bool is_main = link.node() == session.lease().main_node();
-    const bool is_main_free = !pinning.is_pinned() || pinning.is_pinned_by_standbys_only();
+    const bool is_main_free = pinning.state_node() < 0;
     if (found.state != 0) {
         if (found.state != verdict::recorded_settings) link.residue.add(residue::pinning_state);
         if (found.leaves(verdict::connections)) link.residue.add(residue::permanent_state);
@@ -252,9 +253,10 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
         if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
     }
     const bool pins_code =
+        session.lease().shares_connections() &&
         session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, pin_reason_for(doubt::function));
-    if (!is_main && is_main_free) pinning.attribute_to_standbys();
+    if (!is_main && is_main_free) pinning.withdraw_suspicion();
     link.judged_names.add(found.doubt == doubt::none ? found.used_names : routing::all_names);
     if (found.folds_settings) effects.note_private_plans();
     effects.catalog.add_ddl(found.ddl, found.changed_names);
@@ -346,6 +348,7 @@ bool review_transaction_effects(pinning_access session, server_link& link, char 
     if (has_concurrent_ddl ||
         (effects.commit_may_run_code() && !link.residue.has(residue::unknown_state)))
         note_unknown_state(session, link, doubt::no_facts);
+    session.pinning().note_answer();
     if (status == 'I') effects.end_transaction();
     // After known DDL, a query for catalog changes would always find some, so assume the worst.
     if (has_ddl && status == 'I' && effects.catalog.take_unknown_change()) {
@@ -381,7 +384,10 @@ void withdraw_effects(pinning_access session, server_link& link)
     link.residue.remove(residue::unknown_state);
     effects.confirm_state();
     effects.end_transaction();
-    session.pinning().unpin();
+    if (session.lease().shares_connections())
+        session.pinning().unpin();
+    else
+        session.pinning().withdraw_suspicion();
 }
 
 void publish_ddl(pinning_access session, bool has_ended, char status)

@@ -12,8 +12,8 @@ namespace pgtorii::core {
 
 using pin_end = pinning::pin_end;
 
-/// Makes the session keep its server connections between transactions. Called when a statement is
-/// sent, since even a failed one may leave a lock.
+/// Records that the session may have state on the primary, and makes it keep its server connections
+/// between transactions. Called when a statement is sent, since even a failed one may leave a lock.
 void pin(pinning_access session, const char* reason, pin_end until = pin_end::discard,
          std::uint8_t state_kinds = pinning::anything);
 /// Returns what ends a pin for unknown code, according to pin_unknown_functions.

@@ -40,7 +40,7 @@ void report_lost_connection(failure_access session, server_link& link)
     const int node = link.node();
     const protocol::pg_error lost{.sqlstate = "08006",
                                   .message = fmt::format("connection to server {} was lost", node)};
-    if (has_unmovable_state(session.lease(), session.pinning())) {
+    if (has_unmovable_state(session)) {
         client.send_fatal(lost);
         client.is_ending = true;
         return;
@@ -65,22 +65,6 @@ task<request_outcome> hold_request(connection_access session, unit& request)
     if (!session.transaction().is_lost() || co_await replace_lost_transaction(session, request))
         co_return request_outcome::pending;
     co_return unless_session_ended(session, request_outcome::refused);
-}
-
-request_outcome check_pinned_node(client& client, const lease& lease, const pinning& pinning,
-                                  const unit_route& route)
-{
-    const bool is_lost = pinning.has_state() && route.node >= 0 &&
-                         route.node == lease.main_node() && route.node != pinning.state_node();
-    if (!is_lost) return request_outcome::pending;
-    client.send_fatal(
-        {.sqlstate = "57P01",
-         .message = "terminating connection because another server has become the primary",
-         .detail = fmt::format(
-             "Session state (temporary tables, LISTEN, prepared statements, advisory locks) was on "
-             "server {}.",
-             pinning.state_node())});
-    return request_outcome::session_ended;
 }
 
 server_link* check_out_at_once(connection_access session, const unit& request,
@@ -127,8 +111,7 @@ task<server_link*> check_out(connection_access session, const unit& request, uni
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
         if (link->is_broken()) {
             // Do not retry after a second loss, which the statement itself may have caused.
-            if (std::exchange(has_lost_connection, true) ||
-                has_unmovable_state(session.lease(), session.pinning()) ||
+            if (std::exchange(has_lost_connection, true) || has_unmovable_state(session) ||
                 session.work().portals.has_named()) {
                 report_lost_connection(session, *link);
                 co_return nullptr;

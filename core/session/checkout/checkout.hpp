@@ -17,10 +17,6 @@ inline bool must_hold(const transaction& transaction, const lease& lease)
 /// Waits for RESUME, and moves or replaces a lost transaction. Runs before the request is routed.
 runtime::task<request_outcome> hold_request(connection_access session, unit& request);
 
-/// Ends the session if its temporary tables, LISTEN or similar state are on a server that is no
-/// longer the primary. Going on without them would give wrong answers.
-request_outcome check_pinned_node(client& client, const lease& lease, const pinning& pinning,
-                                  const unit_route& route);
 /// Returns a connection that needs no wait, as for almost every request, or null.
 server_link* check_out_at_once(connection_access session, const unit& request,
                                const unit_route& route);

@@ -42,11 +42,10 @@ task<server_link*> avoid_foreign_settings(connection_access session, server_link
     auto& client = session.client();
     const int node = link.node();
     // A standby holds no state of a transaction except the portals that were opened there.
-    const bool is_replaceable =
-        node != lease.main_node()
-            ? link.status == 'I' || !needs_portal_on(session.work(), node)
-            : link.status == 'I' && session.transaction().status() == 'I' &&
-                  !may_have_state(session.record(), lease, session.pinning(), link);
+    const bool is_replaceable = node != lease.main_node()
+                                    ? link.status == 'I' || !needs_portal_on(session.work(), node)
+                                    : link.status == 'I' && session.transaction().status() == 'I' &&
+                                          !must_keep_connection(session, link);
     if (is_replaceable) {
         lease.log_foreign_settings();
         drop_connection(client, lease, session.work(), link);

@@ -182,6 +182,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
                              .is_read = is_read_for_any_standby(route.choice.reason)};
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
+        if (ends_for_new_primary(session, route.node)) co_return nullptr;
         if (!lease.has_pool_slot_for(route.node)) {
             if (!has_taken_pool_slot(client, co_await take_slot(session, route))) co_return nullptr;
             continue;
@@ -223,7 +224,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
             is_unstarted_transaction(session.record(), session.transaction(), lease);
         const auto state = co_await replay_state(session, *link);
         if (state == connection_readiness::lost && has_transaction &&
-            !has_unmovable_state(lease, session.pinning())) {
+            !has_unmovable_state(session)) {
             search.is_unstarted_transaction = is_unstarted;
             drop_at_checkout(session, *link);
             continue;

@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/role_binding.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "routing/catalog/queries.hpp"
 #include "routing/sql/set_config.hpp"
@@ -145,23 +146,14 @@ bool cannot_see_custom_settings(const transaction& transaction, const unit_at_wo
     });
 }
 
-bool may_have_state(const session_record& record, const lease& lease, const pinning& pinning,
-                    const server_link& link)
-{
-    if (pinning.has_state() || record.tracker.is_pinned() || !record.settings.is_certain())
-        return true;
-    if (!lease.shares_connections() && link.residue.has(residue::names_by_code)) return true;
-    return pinning.is_pinned() && !pinning.is_pinned_by_standbys_only();
-}
-
 bool has_run_only_settings(inspection_access session, const server_link& link)
 {
     const auto& record = session.record();
     return session.transaction().status() != 'I' && link.node() == session.lease().main_node() &&
-           link.node() == session.cluster().view->primary &&
-           !may_have_state(record, session.lease(), session.pinning(), link) &&
-           !session.transaction().may_have_written() && !uses_earlier_portal(session.work()) &&
-           !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
+           link.node() == session.cluster().view->primary && !must_keep_connection(session, link) &&
+           record.settings.is_certain() && !session.transaction().may_have_written() &&
+           !uses_earlier_portal(session.work()) && !record.settings.has_savepoint() &&
+           !record.tracker.modes().has_snapshot;
 }
 
 bool needs_portal_on(const unit_at_work& work, int node)

@@ -17,9 +17,6 @@ bool only_defines_custom_settings(analysis_access session);
 /// `link`. `only_defines` is the result of only_defines_custom_settings().
 bool exposes_foreign_settings(inspection_access session, const server_link& link,
                               bool only_defines = false);
-/// Returns true if the connection to the primary may hold unrecorded state.
-bool may_have_state(const session_record& record, const lease& lease, const pinning& pinning,
-                    const server_link& link);
 /// Returns true if only recorded settings have run on the primary since BEGIN, and no portal is
 /// still needed. Before any other statement, the connection would have been checked for foreign
 /// custom settings.

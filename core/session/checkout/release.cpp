@@ -41,12 +41,10 @@ bool must_retire(const client& client, const lease& lease, const server_link& li
 bool may_share(inspection_access session)
 {
     auto& lease = session.lease();
-    auto& record = session.record();
     return lease.shares_connections() && !lease.has_extra_slot() && !lease.links.empty() &&
            session.transaction().status() == 'I' && !session.transaction().is_in_request() &&
-           !session.pinning().has_state() && !session.pinning().is_pinned() &&
-           !record.tracker.is_pinned() && !session.stream().drops_until_sync() &&
-           record.settings.is_certain() && !record.settings.has_uncommitted() &&
+           !has_unmovable_state(session) && !session.pinning().is_pinned() &&
+           !session.stream().drops_until_sync() && !session.record().settings.has_uncommitted() &&
            session.client().settings->connection_cache &&
            !is_template_database(session.client().database());
 }
@@ -134,14 +132,8 @@ task<bool> reset(replay_access session, server_link& link)
 
 bool is_exchangeable(inspection_access session, const server_link& link)
 {
-    // In session pooling, no pin records the settings that user code may have changed.
-    if (!session.lease().shares_connections() &&
-        (link.residue.has(residue::names_by_code) || session.record().tracker.is_pinned()))
-        return false;
     return session.transaction().status() == 'I' && link.ledger.is_idle() &&
-           !session.pinning().has_state() && !session.pinning().is_pinned() &&
-           !session.lease().is_exclusive &&
-           (link.node() != session.lease().main_node() || session.record().settings.is_certain());
+           !session.pinning().is_pinned() && !must_keep_connection(session, link);
 }
 
 bool must_close_connection(inspection_access session, const server_link& link)

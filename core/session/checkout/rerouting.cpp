@@ -25,12 +25,11 @@ bool is_statement_error(std::string_view sqlstate)
 }
 
 /// Returns true if a healthy server has rejected the replay of the session's state.
-bool has_refused_state(const transaction& transaction, const pinning& pinning,
-                       const unit_at_work& work, const server_link& link)
+bool has_refused_state(inspection_access session, const server_link& link)
 {
-    return work.own.error && is_statement_error(work.own.error->sqlstate) &&
-           transaction.status() == 'I' && !link.is_broken() && !pinning.is_pinned() &&
-           !pinning.has_state();
+    const auto& error = session.work().own.error;
+    return error && is_statement_error(error->sqlstate) && session.transaction().status() == 'I' &&
+           !link.is_broken() && !session.pinning().is_pinned() && !has_unmovable_state(session);
 }
 
 /// Returns true if the request only resets these settings. An empty list stands for the role and
@@ -107,7 +106,7 @@ bool reroute(connection_access session, unit_route& route, const opening& outcom
         client.is_ending = true;
         return false;
     }
-    if (has_transaction && !has_unmovable_state(lease, session.pinning())) {
+    if (has_transaction && !has_unmovable_state(session)) {
         client.send_error(rolled_back_error(route.node));
         lose_transaction(session);
         return false;
@@ -140,8 +139,7 @@ bool handle_unusable_connection(connection_access session, unit_route& route, se
         return true;
     }
     const bool is_main = route.node == session.lease().main_node();
-    if (is_main &&
-        has_refused_state(session.transaction(), session.pinning(), session.work(), link)) {
+    if (is_main && has_refused_state(session, link)) {
         // State left by earlier sessions may be the cause, as with temp_buffers.
         must_be_unused = !must_be_unused && link.lease_count > 1;
         drop_connection(session.client(), session.lease(), session.work(), link);
@@ -153,7 +151,7 @@ bool handle_unusable_connection(connection_access session, unit_route& route, se
     opening failed;
     failed.error = {.sqlstate = "08006",
                     .message = fmt::format("connection to server {} was lost", route.node)};
-    if (is_main && has_unmovable_state(session.lease(), session.pinning())) {
+    if (is_main && has_unmovable_state(session)) {
         // Temporary tables, locks and similar state are lost. On another connection the client
         // would continue without noticing that.
         if (session.work().lost_error) failed.error = *session.work().lost_error;
@@ -173,8 +171,7 @@ bool handle_failed_reclaim(connection_access session, unit_route& route, server_
                            bool& must_be_unused)
 {
     const auto error = std::move(session.work().own.error);
-    const bool is_refused =
-        error && !link.is_broken() && !has_unmovable_state(session.lease(), session.pinning());
+    const bool is_refused = error && !link.is_broken() && !has_unmovable_state(session);
     link.residue.add(residue::broken);
     if (session.client().is_over()) return false;
     if (!is_refused)

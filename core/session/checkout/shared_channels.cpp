@@ -202,7 +202,8 @@ task<bool> reclaim_channels(state_check_access session, server_link& link)
     // The pin comes before the first wait, so that a switchover waits for the move.
     const bool was_pinned = pins.is_pinned();
     const bool had_state = pins.has_state();
-    pins.pin("LISTEN", pinning::pin_end::audit, pinning::listening);
+    pins.pin("LISTEN", pinning::listening);
+    pins.request_check();
     pins.note_state("LISTEN", link.node());
 
     std::string sql;

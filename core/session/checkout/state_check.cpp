@@ -306,6 +306,28 @@ task<> check_standby(state_check_access session, server_link& link)
     drop_connection(session.client(), session.lease(), session.work(), link);
 }
 
+/// Applies the result of a state check on the primary, for a session that keeps its connection.
+task<> apply_primary_result(state_check_access session, server_link& link, check_result found)
+{
+    auto& pinning = session.pinning();
+    auto& tracker = session.record().tracker;
+    const bool is_shared = session.lease().shares_connections();
+    if (!is_shared && found != check_result::nothing && found != check_result::no_answer &&
+        !pinning.has_state())
+        pinning.note_state("session state that a function has left", link.node());
+    if (found >= check_result::state) {
+        using cause = routing::session_tracker::pin_cause;
+        co_return tracker.confirm_pin(
+            session.effects().may_have_temporary() ? cause::temporary_tables : cause::code);
+    }
+    co_await discover_custom_settings(session, link);
+    if (is_shared) co_return;
+    tracker.unpin();
+    // The end of a transaction that has written may still add state, or bring some back.
+    if (found == check_result::nothing && !tracker.traits().transaction_written)
+        pinning.forget_state();
+}
+
 task<> check_primary(state_check_access session, server_link& link)
 {
     // Only a checkout can handle the failure of a deferred BEGIN.
@@ -313,17 +335,31 @@ task<> check_primary(state_check_access session, server_link& link)
     auto found = check_result::no_answer;
     if (co_await replay_state(session, link) == connection_readiness::ready)
         found = co_await check_all_state(session, link);
-    if (found >= check_result::state) {
-        using cause = routing::session_tracker::pin_cause;
-        co_return session.record().tracker.confirm_pin(
-            session.effects().may_have_temporary() ? cause::temporary_tables : cause::code);
-    }
-    co_await discover_custom_settings(session, link);
-    if (session.lease().shares_connections()) co_return;
-    session.record().tracker.unpin();
-    // The end of a transaction that has written may still add state, or bring some back.
-    if (found == check_result::nothing && !session.record().tracker.traits().transaction_written)
-        session.pinning().forget_state();
+    co_await apply_primary_result(session, link, found);
+}
+
+/// In session pooling, finds out whether the session could do without its connection to the
+/// primary.
+task<> check_suspected_state(state_check_access session)
+{
+    auto* const link = session.lease().connection_to(session.pinning().state_node());
+    if (!link) co_return;
+    auto found = check_result::no_answer;
+    if (link->settings_version == session.record().settings.version())
+        found = co_await check_all_state(session, *link);
+    else if (co_await replay_settings(session, *link))
+        found = co_await check_all_state(session, *link);
+    co_await apply_primary_result(session, *link, found);
+    show_read_pin(session.client(), session.record(), session.pinning());
+    confirm_recorded_state(session);
+}
+
+/// In session pooling, known state is looked for again only if the answer has been prefetched.
+bool is_check_worthwhile(inspection_access session)
+{
+    if (session.lease().shares_connections()) return true;
+    return !session.lease().is_exclusive && !session.record().tracker.is_pinned_for_certain() &&
+           (!session.pinning().has_state() || !session.work().own.prefetched.empty());
 }
 
 }  // namespace
@@ -331,8 +367,9 @@ task<> check_primary(state_check_access session, server_link& link)
 bool is_state_check_due(inspection_access session)
 {
     auto& lease = session.lease();
-    return session.pinning().is_check_due() && lease.shares_connections() && !lease.links.empty() &&
-           !session.transaction().is_open() && !session.stream().drops_until_sync() &&
+    return session.pinning().is_check_due() && is_check_worthwhile(session) &&
+           !lease.links.empty() && !session.transaction().is_open() &&
+           !session.stream().drops_until_sync() &&
            !has_long_statement(session.pinning(), session.record()) &&
            std::ranges::all_of(lease.links, [](const auto& link) {
                return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
@@ -389,6 +426,15 @@ void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
     work.own.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
 }
 
+bool postpones_state_check(client& client, unit_at_work& work)
+{
+    if (client.cluster().view->leaving >= 0) return false;
+    if (!work.deferral_limit)
+        client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred),
+                             fixed_limits.state_check);
+    return !work.deferral_limit->has_passed();
+}
+
 bool expects_more_ddl(client& client, unit_at_work& work)
 {
     const auto pause = fixed_limits.ddl_pause;
@@ -403,6 +449,7 @@ task<> check_session_state(state_check_access session)
     auto& record = session.record();
     session.pinning().clear_check_request();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
+    if (!lease.shares_connections()) co_return co_await check_suspected_state(session);
     const bool checks_all = (session.pinning().state_kinds() & pinning::anything) != 0;
     // While temporary tables keep the session pinned, the full check is not worth its cost.
     if (auto* const primary = lease.main_connection();

@@ -11,10 +11,15 @@ namespace pgtorii::core {
 
 // Queries servers for unrecorded state that a session may have left. The check runs before the
 // connections are released, before another server serves the session, and before the session uses
-// the query cache. If it finds nothing, the session is unpinned.
+// the query cache. If it finds nothing, the session is unpinned, and can outlive its connection to
+// the primary.
 
 /// Returns true if a state check should run now that the client pauses.
 bool is_state_check_due(inspection_access session);
+/// In session pooling, returns true until the client has paused for a while or a switchover has
+/// begun. The check only lets the session outlive its connection, so a busy one is spared its cost.
+/// Arms a timer.
+bool postpones_state_check(client& client, unit_at_work& work);
 /// Returns true for a moment after each request of a restore or migration, which keeps its
 /// connections and so needs one state check for many statements. Arms a timer.
 bool expects_more_ddl(client& client, unit_at_work& work);

@@ -148,6 +148,23 @@ protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, 
                                                        pinning.state_description())};
 }
 
+bool ends_for_new_primary(refusal_access session, int node)
+{
+    const int former = session.pinning().state_node();
+    if (former < 0 || node < 0 || node == former || node != session.lease().main_node() ||
+        !has_unmovable_state(session)) [[likely]]
+        return false;
+    session.client().send_fatal(
+        {.sqlstate = "57P01",
+         .message = "terminating connection because another server has become the primary",
+         .detail = fmt::format(
+             "Session state (temporary tables, LISTEN, prepared statements, advisory locks) was on "
+             "server {}.",
+             former)});
+    session.client().is_ending = true;
+    return true;
+}
+
 void lose_transaction(failure_access session, std::optional<int> unreported)
 {
     session.transaction().lose(unreported);
@@ -171,8 +188,7 @@ task<bool> ensure_transaction_failed(failure_access session)
     if (co_await fail_transaction(session)) co_return true;
     auto* const primary = session.lease().main_connection();
     if (session.client().is_over() || session.transaction().status() == 'I' ||
-        has_unmovable_state(session.lease(), session.pinning()) || !primary ||
-        !primary->is_broken())
+        has_unmovable_state(session) || !primary || !primary->is_broken())
         co_return false;
     drop_connection(session.client(), session.lease(), session.work(), *primary);
     lose_transaction(session);
@@ -231,8 +247,7 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     const bool has_committed =
         std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
     loss_situation situation{.is_main = is_main,
-                             .has_unmovable_state =
-                                 has_unmovable_state(session.lease(), session.pinning()),
+                             .has_unmovable_state = has_unmovable_state(session),
                              .is_terminated_by_admin = is_terminated_by_admin,
                              .in_transaction = transaction.status() != 'I' || is_open,
                              .may_be_committed = has_committed || tracker.unit_may_commit()};

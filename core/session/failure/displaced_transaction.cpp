@@ -20,8 +20,7 @@ bool may_move_transaction(inspection_access session)
                                        (level == routing::isolation::unspecified &&
                                         node < nodes.size() && !nodes[node].has_strict_isolation);
     return may_be_read_committed && !tracker.modes().has_snapshot && !work.portals.has_named() &&
-           !tracker.is_pinned() && !session.pinning().is_pinned() &&
-           !has_unmovable_state(session.lease(), session.pinning()) &&
+           !session.pinning().is_pinned() && !has_unmovable_state(session) &&
            !has_unknown_state(session.lease(), session.effects()) &&
            session.record().settings.is_certain();
 }

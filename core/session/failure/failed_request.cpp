@@ -1,7 +1,9 @@
 #include "core/session/failure/failed_request.hpp"
 
 #include "core/session/cache/invalidation.hpp"
+#include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/dependent_requests.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "protocol/message.hpp"
@@ -75,6 +77,12 @@ void roll_back_open_segments(refusal_access session)
     if (session.transaction().status() != 'I') {
         end_request_elsewhere(session, nullptr);
         return;
+    }
+    if (const auto* const primary = session.lease().main_connection();
+        primary && primary->ledger.awaits_sync() && has_unmovable_state(session)) {
+        session.client().send_fatal(
+            state_lost_error(session.lease(), session.pinning(), primary->node()));
+        session.client().is_ending = true;
     }
     std::erase_if(session.lease().links,
                   [](const auto& each) { return each->ledger.awaits_sync(); });

@@ -5,6 +5,7 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
@@ -177,14 +178,13 @@ bool defer_begin(reply_access session, server_link& link, const unit& request)
     // transaction block.
     if (session.work().portals.has_named()) return false;
     const auto& begin = facts->first();
-    const bool is_unpinned =
-        !session.pinning().is_pinned() && !session.pinning().has_state() &&
-        !session.record().tracker.is_pinned() && !session.effects().may_have_unknown_state() &&
-        !session.effects().need_review() && session.record().settings.is_certain();
+    const bool is_unpinned = !session.pinning().is_pinned() && !has_unmovable_state(session) &&
+                             !session.effects().may_have_unknown_state() &&
+                             !session.effects().need_review();
     if (!client.settings->defer_begin || !is_unpinned || session.transaction().status() != 'I' ||
         link.node() != session.cluster().view->primary || client.settings->log_per_node_statement ||
-        client.settings->notice_per_node_statement || session.lease().is_exclusive ||
-        begin.begin_read_write || begin.begin_isolation == routing::isolation::serializable) {
+        client.settings->notice_per_node_statement || begin.begin_read_write ||
+        begin.begin_isolation == routing::isolation::serializable) {
         return false;
     }
     const auto statement = sole_statement_of(client, session.work(), request);

@@ -7,11 +7,21 @@
 
 namespace pgtorii::core {
 
-/// Returns true if the session certainly has state on the primary that cannot be replayed. State
-/// that is merely suspected after user code does not count.
-inline bool has_unmovable_state(const lease& lease, const pinning& pinning)
+/// Returns true unless the session's connection to the primary is proven to have only state that
+/// can be replayed. Only then may the session release, exchange or outlive that connection.
+inline bool has_unmovable_state(state_access session)
 {
-    return lease.is_exclusive || pinning.is_certain();
+    return session.lease().is_exclusive || session.pinning().may_have_state() ||
+           session.record().tracker.is_pinned() ||
+           !session.record().settings.is_certain_after_rollback();
+}
+
+/// Returns true if the session must not give up `link` of its own accord. In session pooling, that
+/// also spares what trusted functions (pin_unknown_functions) may have set.
+inline bool must_keep_connection(state_access session, const server_link& link)
+{
+    return has_unmovable_state(session) ||
+           (!session.lease().shares_connections() && link.residue.has(residue::names_by_code));
 }
 
 /// Closes a server connection of the session, whose portals are then lost.

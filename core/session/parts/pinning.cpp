@@ -9,12 +9,19 @@
 
 namespace pgtorii::core {
 
-void pinning::pin(const char* reason, pin_end until, std::uint8_t state_kinds)
+void pinning::suspect_state(const char* description, int node, pin_end until)
 {
-    state_kinds_ |= state_kinds;
-    is_pinned_by_standbys_ = false;
     is_check_due_ = true;  // the statement may fail, or leave no lasting state
     if (until == pin_end::discard) is_permanent_ = true;
+    if (evidence_ > evidence::unanswered) return;
+    if (evidence_ == evidence::none) state_ = description;
+    state_node_ = node;
+    evidence_ = evidence::unanswered;
+}
+
+void pinning::pin(const char* reason, std::uint8_t state_kinds)
+{
+    state_kinds_ |= state_kinds;
     if (pin_) return;
     pin_ = reason;
     list(reason);
@@ -51,6 +58,7 @@ void pinning::list(const char* reason)
 void pinning::unpin()
 {
     is_permanent_ = false;
+    if (!has_state()) forget_state();
     state_kinds_ = 0;
     pin_ = nullptr;
     unlist();

@@ -2,6 +2,7 @@
 
 #include "core/session/parts/client.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <string_view>
 
@@ -14,6 +15,7 @@ namespace pgtorii::core {
 /// - SHOW POOL_PINS lists a session while it is pinned or unpooled, or its state keeps its reads on
 ///   the primary.
 /// - No state check ends a pin that lasts until DISCARD ALL.
+/// - State on the primary is recorded in every pool mode, and is forgotten only on proof.
 class pinning {
 public:
     /// DISCARD ALL and the session's end remove any pin; with `audit`, a state check can too.
@@ -38,7 +40,8 @@ public:
     pinning(const pinning&) = delete;
     pinning& operator=(const pinning&) = delete;
 
-    void pin(const char* reason, pin_end until, std::uint8_t state_kinds);
+    void pin(const char* reason, std::uint8_t state_kinds);
+    /// Ends the pin, and the suspicion of state that has caused it.
     void unpin();
     /// Records that the client has authenticated to one server, and keeps that connection.
     void note_unpooled();
@@ -50,36 +53,59 @@ public:
     /// Returns why the session keeps its connections in any pool mode, or null.
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }
-    /// Returns true if nothing on the primary has caused the pin. The next pin() resets that.
-    bool is_pinned_by_standbys_only() const { return pin_ && is_pinned_by_standbys_; }
-    void attribute_to_standbys() { is_pinned_by_standbys_ = true; }
     /// Returns true if no state check can end the pin.
     bool is_permanent() const { return is_permanent_; }
     /// Records that the cause of the pin may be gone, so that a state check is due.
     void request_check() { is_check_due_ = true; }
     void clear_check_request() { is_check_due_ = false; }
-    bool is_check_due() const { return is_check_due_ && pin_ && !is_permanent_; }
+    bool is_check_due() const
+    {
+        return is_check_due_ && (pin_ || may_have_state()) && !is_permanent_;
+    }
     /// Returns all kinds of state recorded since the session was last unpinned.
     std::uint8_t state_kinds() const { return state_kinds_; }
 
+    /// Records that a statement which may leave state has been sent to the primary, `node`.
+    void suspect_state(const char* description, int node, pin_end until);
+    /// Takes that back for a statement that has gone to a standby, or has not run.
+    void withdraw_suspicion()
+    {
+        if (evidence_ == evidence::unanswered) evidence_ = evidence::none;
+    }
+    /// Records that a statement has been answered, so that the client may rely on its effects.
+    void note_answer()
+    {
+        if (evidence_ == evidence::unanswered) evidence_ = evidence::suspected;
+    }
     /// Records state that is certainly on the primary's connection.
     void note_state(const char* description, int node)
     {
         state_ = description;
         state_node_ = node;
+        evidence_ = evidence::known;
     }
-    void forget_state() { state_ = nullptr; }
-    bool has_state() const { return state_ != nullptr; }
-    /// Returns the node with that state, or -1.
-    int state_node() const { return state_ ? state_node_ : -1; }
-
-    /// Returns true if the client would notice a move to another connection. State that is merely
-    /// suspected after user code does not count.
-    bool is_certain() const { return state_ || is_permanent_; }
+    /// Records that known state may be gone.
+    void doubt_state() { evidence_ = std::min(evidence_, evidence::suspected); }
+    /// Records that a state check has found nothing.
+    void forget_state()
+    {
+        if (!is_permanent_) evidence_ = evidence::none;
+    }
+    bool has_state() const { return evidence_ == evidence::known; }
+    /// Returns false if the primary's connection is proven to have no state that the client knows
+    /// of.
+    bool may_have_state() const { return evidence_ >= evidence::suspected || is_permanent_; }
+    /// Returns the node that has or may have state, or -1.
+    int state_node() const { return evidence_ == evidence::none ? -1 : state_node_; }
     /// Describes the state, for the error that reports its loss.
-    std::string_view state_description() const { return pin_ ? pin_ : state_ ? state_ : ""; }
+    std::string_view state_description() const
+    {
+        return pin_ ? pin_ : evidence_ == evidence::none ? "" : state_;
+    }
 
 private:
+    enum class evidence : std::uint8_t { none, unanswered, suspected, known };
+
     void list(const char* reason);
     void unlist();
 
@@ -91,7 +117,7 @@ private:
     std::uint8_t state_kinds_ = 0;
     bool is_permanent_ = false;
     bool is_check_due_ = false;
-    bool is_pinned_by_standbys_ = false;
+    evidence evidence_ = evidence::none;
     bool is_unpooled_ = false;
 };
 

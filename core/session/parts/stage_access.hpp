@@ -7,6 +7,9 @@
 
 namespace pgtorii::core {
 
+/// For testing whether the session depends on its connection to the primary.
+using state_access = session_view<const session_record, const lease, const pinning>;
+
 /// For describing a session for SHOW and REST.
 using report_access = session_view<const client, const session_record, const transaction,
                                    const lease, const pinning, const idle_time, const unit_at_work>;
@@ -41,8 +44,8 @@ using replay_access = session_view<client, session_record, transaction, const le
 using state_check_access = session_view<client, session_record, transaction, lease, pinning,
                                         pending_effects, unit_at_work, reply_reader>;
 /// For ending a request that is not served.
-using refusal_access = session_view<client, session_record, const transaction, lease, client_stream,
-                                    pending_effects, cache_state, unit_at_work>;
+using refusal_access = session_view<client, session_record, const transaction, lease, const pinning,
+                                    client_stream, pending_effects, cache_state, unit_at_work>;
 /// For aborting a transaction, or handling the loss of its server.
 using failure_access = session_view<client, session_record, transaction, lease, pinning,
                                     pending_effects, cache_state, unit_at_work, reply_reader>;

@@ -221,6 +221,7 @@ void on_completed(reply_access session, server_link& link, const protocol::step&
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
+    session.pinning().note_answer();
     if (const auto tag = protocol::as_text(body);
         tag.starts_with("SELECT") || tag.starts_with("COPY") || tag.starts_with("EXPLAIN"))
         work.reads.note_result();
@@ -262,6 +263,7 @@ bool on_ready(reply_access session, server_link& link, char status)
     auto& work = session.work();
     auto& record = session.record();
     const auto& transaction = session.transaction();
+    session.pinning().note_answer();
     // A Parse without a ParseComplete has prepared nothing.
     work.parses.for_each([&link](const prepared_ptr& each) {
         if (!each) return;
@@ -368,7 +370,10 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
         });
         return !is_internal_reply;
     case 's':
-        if (!is_internal_reply) work.reads.note_result();
+        if (!is_internal_reply) {
+            work.reads.note_result();
+            session.pinning().note_answer();
+        }
         if (const auto* const fetch = is_internal_reply ? nullptr : work.timer.next())
             note_completion(session.client(), work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.

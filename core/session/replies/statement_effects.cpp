@@ -131,7 +131,7 @@ void apply_effects(reply_access session, server_link& link, const routing::state
     if (facts.change == routing::setting_change::discard_all) {
         forget_statements(record, session.lease(), work, link, {});
         session.lease().forget_sequence_values();
-        session.pinning().forget_state();
+        session.pinning().doubt_state();
         // A later statement of the same request may have pinned the session again.
         if (!work.now.pins) session.pinning().unpin();
         if (record.tracker.unit_is_single()) {

@@ -107,6 +107,8 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
     if (record.tracker.is_pinned() || !record.settings.is_certain() ||
         session.pinning().is_listed()) [[unlikely]]
         show_read_pin(client, record, session.pinning());
+    if (is_main && !record.settings.is_certain_after_rollback()) [[unlikely]]
+        session.pinning().note_state("settings that cannot be replayed", link.node());
     if (work.now.has_signaled() && session.transaction().is_in_request() &&
         !work.now.is_open_ended()) {
         work.now.hold_ready_for_signals();

@@ -149,7 +149,8 @@ void note_function_call_sent(send_access session, server_link& link, std::uint32
             session, link,
             {.state = 0, .catalog = routing::catalog_effect::none, .doubt = routing::doubt::none});
     } else {
-        pin(session, "a function call");
+        pin(session, "a function call",
+            session.lease().shares_connections() ? pin_end::discard : pin_end::audit);
         record_effects(session, link, {});
     }
     link.ledger.expect(protocol::expected_kind::function_call);

@@ -19,9 +19,10 @@ namespace pgtorii::core {
 namespace {
 
 /// Returns true if the request changes nothing, so that another server may run it again.
-bool is_retryable(const lease& lease, const pinning& pinning, const unit_at_work& work)
+bool is_retryable(pinning_access session)
 {
-    if (has_unmovable_state(lease, pinning)) return false;
+    if (has_unmovable_state(session)) return false;
+    const auto& work = session.work();
     const auto is_harmless = [](const routing::query_facts_ptr& facts) {
         return facts && std::ranges::all_of(facts->statements, [](const auto& each) {
                    return each.is_read || each.kind == routing::statement_kind::begin;
@@ -52,7 +53,7 @@ void save_for_retry(pinning_access session, const server_link& link, const unit&
     work.retry_buffer.forget();
     const bool is_main = link.node() == session.lease().main_node();
     if (session.transaction().status() != 'I' || session.lease().is_exclusive ||
-        (is_main && !is_retryable(session.lease(), session.pinning(), work)))
+        (is_main && !is_retryable(session)))
         return;
     if (is_small_request(session.client(), work, request))
         work.retry_buffer.save_request(bytes, is_main);
@@ -173,8 +174,7 @@ void send_request(send_access session, server_link& link, const unit& request)
         // code may have effects outside its transaction.
         const bool has_code =
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
-        if (!has_code && !has_unmovable_state(lease, session.pinning()))
-            work.retry_buffer.save_request(bytes, true);
+        if (!has_code && !has_unmovable_state(session)) work.retry_buffer.save_request(bytes, true);
     } else if (is_new && transaction.status() == 'T') {
         save_for_retry_in_transaction(session, link, request, bytes);
     }

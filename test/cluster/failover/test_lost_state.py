@@ -1,0 +1,94 @@
+"""A session outlives its connection to the primary only if that connection is proven to have no state of its own."""
+
+from gate import Gate
+from scenario import PCP_DONE, scenario
+from test_pipelines import MODES
+
+STANDBYS = 1
+
+FUNCTIONS = """
+    CREATE SCHEMA a; CREATE ROLE tenant; CREATE TABLE entry (i int);
+    CREATE FUNCTION enter(t text) RETURNS void LANGUAGE plpgsql AS $$BEGIN PERFORM set_config('search_path', t, false); END$$;
+    CREATE FUNCTION become() RETURNS void LANGUAGE plpgsql AS $$BEGIN SET ROLE tenant; END$$;
+    CREATE FUNCTION lead(n int) RETURNS bool LANGUAGE sql AS 'SELECT pg_try_advisory_lock(n)';
+    CREATE FUNCTION run(t text) RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE t; END$$;
+    CREATE FUNCTION note() RETURNS void LANGUAGE sql AS 'INSERT INTO entry VALUES (1)'"""
+
+LEAVE_STATE = (
+    ["SELECT enter('a')"],
+    ["SELECT become()"],
+    ["SELECT lead(7)"],
+    ["SELECT lead(7)", "SELECT count(*) FROM entry"],  # after a state check
+    ["BEGIN", "SELECT lead(7)"],  # the lock would survive a rollback
+    ["SELECT run('SET work_mem = 9000')"],
+    ["SELECT run('LISTEN news'), run('CREATE TEMP TABLE own (i int)')"],
+    ["SELECT setseed(0.5)"],
+    ["BEGIN", "SET LOCAL work_mem = '9MB'", "SET work_mem FROM CURRENT", "COMMIT"],
+)
+LEAVE_NOTHING = (["SELECT note()"], ["SELECT run('SELECT 1')"], ["SELECT enter('a')", "DISCARD ALL"])
+UNANALYZED = {"pool_mode": "session", "load_balance_mode": "off"}
+CONFIGURATIONS = [UNANALYZED, *({"pool_mode": mode} for mode in MODES)]
+CLIENTS = "SELECT pid FROM pg_stat_activity WHERE application_name = 'stateful'"
+
+
+def prepare(cluster):
+    cluster.run(FUNCTIONS)
+
+
+def play(client, statements: list[str]) -> None:
+    for each in statements:
+        assert client.query(each).error is None, each
+
+
+def test_a_session_with_state_from_a_function_ends_with_its_connection(cluster):
+    for settings in CONFIGURATIONS:
+        with Gate(cluster, **settings) as gate:
+            for statements in LEAVE_STATE:
+                with gate.wire(application_name="stateful") as client:
+                    play(client, statements)
+                    cluster.primary.terminate(CLIENTS)
+                    error = client.query("INSERT INTO public.entry VALUES (1)").error
+                    assert error and error["S"] == "FATAL", (settings, statements)
+                    assert client.is_closed()
+
+
+def test_a_session_whose_functions_have_left_nothing_goes_on(cluster):
+    for settings in CONFIGURATIONS:
+        with Gate(cluster, limits={"state_check": 1}, **settings) as gate:
+            for statements in LEAVE_NOTHING:
+                with gate.wire(application_name="stateful") as client:
+                    play(client, statements)
+                    if statements == ["SELECT run('SELECT 1')"] or settings == UNANALYZED and len(statements) == 1:
+                        cluster.primary.wait_for_backends("application_name = 'stateful' AND state = 'idle' AND "
+                                                          "query NOT IN ('SELECT note()', $$SELECT run('SELECT 1')$$)")
+                    client.query("SHOW POOL_VERSION")  # waits for the rest of the check
+                    cluster.primary.terminate(CLIENTS)
+                    assert client.query("INSERT INTO entry VALUES (1)").tags == ["INSERT 0 1"], (settings, statements)
+
+
+def test_a_switchover_lists_the_sessions_with_state_from_a_function():
+    for mode in MODES:
+        with scenario(1, pool_mode=mode) as (_, gate):
+            gate.cluster.run(FUNCTIONS)
+            with (gate.wire(application_name="tenant") as tenant, gate.wire(application_name="leader") as leader,
+                  gate.wire(application_name="clean") as clean):
+                play(tenant, ["SELECT enter('a')"])
+                play(leader, ["SELECT lead(7)"])
+                play(clean, ["SELECT note()", "SELECT run('SELECT 1')"])
+                refusal = gate.refusal("J", 1)
+                assert '"tenant"' in refusal and '"leader"' in refusal and '"clean"' not in refusal
+                play(tenant, ["DISCARD ALL"])
+                play(leader, ["DISCARD ALL"])
+                assert gate.ask("J", 1) == PCP_DONE
+                for each in (tenant, leader, clean):
+                    play(each, ["INSERT INTO entry VALUES (1)"])
+
+
+def test_a_switchover_checks_the_sessions_that_may_have_state():
+    """Without load balancing, session pooling analyzes no function."""
+    with scenario(1, load_balance_mode="off", limits={"state_check": 600_000}) as (_, gate):
+        gate.cluster.run(FUNCTIONS)
+        with gate.wire() as client:
+            play(client, ["SELECT note()"])
+            assert gate.ask("J", 1) == PCP_DONE
+            play(client, ["INSERT INTO entry VALUES (1)"])
