@@ -74,6 +74,12 @@ public:
     void ready(char status);
     /// The server that has the transaction is lost, and with it the transaction.
     void lost_transaction();
+    /// A BEGIN with these modes has reached no server.
+    void begin_failed(const transaction_modes& modes)
+    {
+        lost_transaction();
+        modes_ = modes;
+    }
     /// Between these two, a transaction that has only begun counts as not begun.
     void suspend_transaction() { status_ = 'I'; }
     void resume_transaction() { status_ = 'T'; }

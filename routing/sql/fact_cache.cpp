@@ -78,13 +78,19 @@ void fact_cache::borrow(const std::shared_ptr<const analyzed_text>& text)
     borrowed_.emplace_back(text);
 }
 
-query_facts fact_cache::borrowed_or_analyzed(std::string_view sql)
+query_facts_ptr fact_cache::find_borrowed(std::string_view sql) const
 {
     // The newest is most likely the one.
     for (auto each = borrowed_.rbegin(); each != borrowed_.rend(); ++each) {
-        if (const auto text = each->lock(); text && text->sql == sql) return *text->facts;
+        if (const auto text = each->lock(); text && text->sql == sql) return text->facts;
     }
-    return analyzer_.analyze(sql);
+    return nullptr;
+}
+
+query_facts fact_cache::borrowed_or_analyzed(std::string_view sql)
+{
+    const auto borrowed = find_borrowed(sql);
+    return borrowed ? *borrowed : analyzer_.analyze(sql);
 }
 
 query_facts_ptr fact_cache::analyze(std::string_view sql, bool matches)

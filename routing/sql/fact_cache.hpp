@@ -63,6 +63,8 @@ public:
     const analyze_limits& bounds() const { return bounds_; }
     /// Uses an analysis that another thread has made, as long as the caller keeps it.
     void borrow(const std::shared_ptr<const analyzed_text>& text);
+    /// Returns null unless this text has been borrowed.
+    query_facts_ptr find_borrowed(std::string_view sql) const;
 
     struct counters {
         std::uint64_t exact_hits = 0;

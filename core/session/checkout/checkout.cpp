@@ -11,6 +11,7 @@
 #include "core/session/failure/refused_statement.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/loss.hpp"
+#include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
 
 namespace pgtorii::core {
@@ -46,7 +47,7 @@ void report_lost_connection(failure_access session, server_link& link)
         return;
     }
     const bool has_transaction = session.transaction().status() != 'I';
-    client.send_error(has_transaction ? rolled_back_error(node) : lost);
+    client.refuse(has_transaction ? rolled_back_error(node) : lost);
     drop_connection(client, session.lease(), session.work(), link);
     if (has_transaction) lose_transaction(session);
 }
@@ -57,6 +58,7 @@ task<request_outcome> hold_request(connection_access session, unit& request)
 {
     if (session.transaction().status() == 'I' && session.lease().is_blocked_by_pause()) {
         co_await session.lease().wait_for_resume();
+        if (session.client().wants_cancel) (void)analyze_and_route(session, request);
         const auto outcome = co_await fail_if_canceled(session, request);
         if (outcome != request_outcome::pending) co_return outcome;
     }
@@ -104,7 +106,7 @@ task<server_link*> check_out(connection_access session, const unit& request, uni
         // A cancel request that arrived during the wait would reach the server before the
         // statement, so cancel the statement here.
         if (client.wants_cancel && session.transaction().status() == 'I') {
-            client.send_error_or_cancel({});
+            client.refuse({});
             co_return nullptr;
         }
         if (!must_check_result_type(session, request, *link)) co_return link;

@@ -86,8 +86,7 @@ task<bool> find_server(connection_access session, unit_route& route,
     if (session.lease().listener()) review_listener_pin(session);
     if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
-        session.client().send_error_or_cancel(
-            with_outage(search.last_error, session.cluster().view->outage));
+        session.client().refuse(with_outage(search.last_error, session.cluster().view->outage));
         co_return false;
     }
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
@@ -115,7 +114,7 @@ task<bool> begin_on_next_primary(connection_access session)
         if (!is_lost || session.home().loop.now() >= until) break;
         (void)co_await is_gone(client, session.lease(), node);
     }
-    client.send_error_or_cancel(rolled_back_error(session.work().reads.lost_node));
+    client.refuse(rolled_back_error(session.work().reads.lost_node));
     lose_transaction(session);
     co_return false;
 }
@@ -150,7 +149,7 @@ bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome)
 {
     if (outcome == lease::pool_slot_outcome::taken) return true;
     const auto& settings = *client.settings;
-    client.send_error_or_cancel(
+    client.refuse(
         {.sqlstate = "53300",
          .message = "sorry, too many clients already",
          .detail =
@@ -282,7 +281,7 @@ task<server_link*> move_to_next_primary(connection_access session)
         auto error =
             rolled_back_error(reads.lost_node >= 0 ? reads.lost_node : session.work().now.node());
         error.detail += " It may have read commits that the new primary lacks.";
-        session.client().send_error_or_cancel(error);
+        session.client().refuse(error);
         lose_transaction(session);
         co_return nullptr;
     }
@@ -300,6 +299,7 @@ task<bool> move_transaction(connection_access session)
     auto needed = std::exchange(work.needed_statements, {});
     const bool is_moved = co_await begin_on_next_primary(session);
     work.needed_statements = std::move(needed);
+    session.client().send_refusal();
     if (!is_moved && transaction_end_of_request(work)) transaction.end_lost();
     co_return is_moved;
 }

@@ -1,6 +1,7 @@
 #include "core/session/checkout/lost_transaction.hpp"
 
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/sole_statement.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -43,32 +44,72 @@ bool continues_after_commit(const unit_at_work& work)
            });
 }
 
+bool begins_with_rollback(const unit_at_work& work)
+{
+    const bool has_statement = !work.items.empty() && work.items.front().statement;
+    const auto& facts = has_statement ? work.items.front().statement->facts : work.facts;
+    return facts && facts->first().kind == statement_kind::rollback;
+}
+
+/// Returns true if a server would answer the statement with 25P02 in a failed transaction.
+bool is_ignored_after_failure(const routing::query_facts& facts)
+{
+    const auto& first = facts.first();
+    return facts.is_parsed && !ends_transaction(first) &&
+           first.kind != statement_kind::rollback_to_savepoint &&
+           first.kind != statement_kind::empty && first.destination != routing::destination::local;
+}
+
+/// Answers a request that ends a lost transaction, or can only get an error. Returns false for
+/// other requests.
+bool answer_without_server(connection_access session, const unit& request)
+{
+    auto& client = session.client();
+    auto& transaction = session.transaction();
+    auto& work = session.work();
+    if (client.has_refusal() && begins_with_rollback(work)) {
+        (void)client.take_refusal();
+        (void)transaction.take_unreported_loss();
+    }
+    const auto statement = sole_statement_of(client.unread(), work, request);
+    const auto* const end =
+        statement && !statement->has_parameters ? transaction_end_of_request(work) : nullptr;
+    const bool is_rollback = end && end->kind == statement_kind::rollback;
+    // A COMMIT must get an error, or the client could assume that it has succeeded.
+    const bool must_report =
+        transaction.has_unreported_loss() &&
+        (client.has_refusal() || (end && !is_rollback) || continues_after_commit(work));
+    const bool is_ignored =
+        statement && transaction.status() == 'E' && is_ignored_after_failure(*statement->facts);
+    if (!end && !must_report && !is_ignored) return false;
+
+    client.log_received(client.input.bytes().first(request.bytes));
+    const auto lost = transaction.take_unreported_loss();
+    if (is_ignored)
+        client.add_error(failed_transaction_error());
+    else if (!must_report)
+        add_completion(session.home(), session.record(), work, "ROLLBACK");
+    else if (client.has_refusal())
+        client.add_error(client.take_refusal());
+    else
+        client.add_error(rolled_back_error(*lost));
+    if (end) transaction.end_lost();
+    client.send_replies();
+    skip_request(session, request);
+    return true;
+}
+
 }  // namespace
 
 task<bool> replace_lost_transaction(connection_access session, unit& request)
 {
     auto& client = session.client();
     auto& transaction = session.transaction();
-    (void)analyze_and_route(session, request);
-    const bool is_query = request.type == unit::kind::query && request.is_whole;
-    const auto* const end = is_query ? transaction_end_of_query(session.work()) : nullptr;
-    const bool is_rollback = end && end->kind == statement_kind::rollback;
-    // A COMMIT must get an error, or the client could assume that it has succeeded.
-    const bool must_report = transaction.has_unreported_loss() &&
-                             ((end && !is_rollback) || continues_after_commit(session.work()));
-    if (end || must_report) {
-        client.log_received(client.input.bytes().first(request.bytes));
-        const auto lost = transaction.take_unreported_loss();
-        if (must_report)
-            client.add_error(rolled_back_error(*lost));
-        else
-            session.home().replies.command_complete("ROLLBACK");
-        if (end) transaction.end_lost();
-        client.send_replies();
-        if (is_query) drop_unnamed_objects(session.record(), session.work());
-        skip_request(session, request);
-        co_return false;
-    }
+    const bool needs_no_server =
+        analyze_and_route(session, request).choice.target == routing::target::local;
+    if (client.has_refusal() && needs_no_server && request.type == unit::kind::extended)
+        co_return true;
+    if (answer_without_server(session, request)) co_return false;
     const auto unreported = transaction.begin_replacement();
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
     auto* const link = co_await check_out_connection(session, route);
@@ -90,6 +131,7 @@ task<bool> replace_lost_transaction(connection_access session, unit& request)
         drop_connection(client, session.lease(), session.work(), *link);
         client.send_error(rolled_back_error(route.node));
     }
+    client.send_refusal();
     skip_request(session, request);
     co_return false;
 }
@@ -103,6 +145,7 @@ task<bool> move_before_request(connection_access session, unit& request)
         co_return true;
     }
     if (co_await move_transaction(session)) co_return true;
+    session.client().send_refusal();
     if (!session.client().is_over()) skip_request(session, request);
     co_return false;
 }

@@ -73,7 +73,7 @@ bool is_served_without_setting(client& client, session_record& record, const uni
                          : "The setting could not be restored on another server "
                            "connection, and has been reset to its default.";
     }
-    client.send_error_or_cancel(error);
+    client.refuse(error);
     return false;
 }
 
@@ -88,7 +88,7 @@ bool reroute(connection_access session, unit_route& route, const opening& outcom
     const bool has_transaction = session.transaction().status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
     if (!has_room && !has_transaction && (client.wants_cancel || !lease.can_use_primary())) {
-        client.send_error_or_cancel(outcome.error);
+        client.refuse(outcome.error);
         return false;
     }
     if (has_room && (is_standby || !has_transaction)) lease.avoid(route.node);
@@ -125,7 +125,7 @@ bool reroute(connection_access session, unit_route& route, const opening& outcom
         return true;
     }
     error.severity = "ERROR";
-    client.send_error(error);
+    client.refuse(error);
     return false;
 }
 
@@ -178,7 +178,7 @@ bool handle_failed_reclaim(connection_access session, unit_route& route, server_
         return handle_unusable_connection(session, route, link, connection_readiness::lost,
                                           must_be_unused);
     drop_connection(session.client(), session.lease(), session.work(), link);
-    session.client().send_error_or_cancel(*error);
+    session.client().refuse(*error);
     return false;
 }
 

@@ -116,7 +116,7 @@ task<request_outcome> refuse_after_routing_wait(connection_access session, const
         client.is_ending = true;
         co_return co_await fail_if_canceled(session, request);
     }
-    client.send_error_or_cancel(error);
+    client.refuse(error);
     session.record().tracker.ready('E');
     co_return refuse_request(session, request);
 }

@@ -4,6 +4,7 @@
 #include "core/session/failure/commit_resolution.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
@@ -87,6 +88,18 @@ void end_lost_request(refusal_access session, const loss_situation& situation,
     roll_back_open_segments(session);
 }
 
+/// Returns true if the request has a SET or the like. Later statements must not run without it.
+bool is_changing_settings(const unit_at_work& work)
+{
+    const auto changes = [](const routing::query_facts_ptr& facts) {
+        return facts && std::ranges::any_of(facts->statements, changes_session);
+    };
+    if (work.now.is_query()) return changes(work.facts);
+    return std::ranges::any_of(work.items, [&changes](const request_message& item) {
+        return item.type == 'E' && item.statement && changes(item.statement->facts);
+    });
+}
+
 /// Discards the input that remains of the request, and ends the request.
 void discard_rest_of_request(input_access session)
 {
@@ -141,11 +154,12 @@ task<bool> is_gone_after_probe(client& client, lease& lease, int node)
 
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
 {
+    const auto state = pinning.state_description();
     return {.sqlstate = "57P01",
             .message = fmt::format("connection to server {} was lost", node),
             .detail = lease.is_exclusive ? "The client had authenticated directly with that server."
                                          : fmt::format("Session state on that server was lost: {}.",
-                                                       pinning.state_description())};
+                                                       state.empty() ? "settings" : state)};
 }
 
 bool ends_for_new_primary(refusal_access session, int node)
@@ -247,7 +261,9 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     const bool has_committed =
         std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
     loss_situation situation{.is_main = is_main,
-                             .has_unmovable_state = has_unmovable_state(session),
+                             .has_unmovable_state = has_unmovable_state(session) ||
+                                                    (transaction.status() == 'I' && !is_open &&
+                                                     is_changing_settings(work)),
                              .is_terminated_by_admin = is_terminated_by_admin,
                              .in_transaction = transaction.status() != 'I' || is_open,
                              .may_be_committed = has_committed || tracker.unit_may_commit()};

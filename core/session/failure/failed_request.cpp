@@ -2,11 +2,13 @@
 
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/failure/connection_loss.hpp"
-#include "core/session/failure/dependent_requests.hpp"
+#include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "protocol/message.hpp"
+
+#include <algorithm>
 
 namespace pgtorii::core {
 
@@ -39,6 +41,14 @@ void skip_request(refusal_access session, const unit& request)
                            ? protocol::peek_header(client.input.bytes())->total()
                            : request.bytes;
     if (!client.last_sqlstate().empty()) record_refusal(client, session.record());
+    // As on a server, the unnamed statement does not survive a Query or a Parse that has failed.
+    const bool replaces_statement =
+        request.type == unit::kind::query ||
+        std::ranges::any_of(work.items, [](const request_message& item) {
+            return item.type == 'P' && item.name_bytes == 0;
+        });
+    if (replaces_statement && !client.last_sqlstate().empty())
+        session.record().prepared.remove(std::string{});
     work.portals.close({});
     client.input.consume(request.bytes);
     // After an error a function call, too, is dropped up to the Sync.
@@ -130,12 +140,15 @@ void report_shutdown(refusal_access session)
 request_outcome refuse_request(refusal_access session, const unit& request)
 {
     auto& client = session.client();
-    const bool is_idle = session.transaction().status() == 'I';
-    const bool is_over = is_session_over(session);
-    if (is_idle && !is_over)
+    bool is_over = is_session_over(session);
+    if (!is_over && session.transaction().status() == 'I') {
         // The request's writes may already be announced in memcached.
         end_writes(client, session.effects(), session.caching());
-    if (is_over || (is_idle && ends_after_refusal(client, session.record(), client.unread()))) {
+        is_over = !answer_refusal(session, request, client.unread());
+    } else {
+        client.send_refusal();
+    }
+    if (is_over) {
         record_refusal(client, session.record());
         return request_outcome::session_ended;
     }

@@ -35,7 +35,7 @@ inline request_outcome unless_session_ended(refusal_access session, request_outc
 {
     return is_session_over(session) ? request_outcome::session_ended : outcome;
 }
-/// Ends a request that got no server connection. The client has received the error. A transaction
+/// Ends a request that got no server connection, and reports the client's refusal. A transaction
 /// block must have failed already; see refused_statement.hpp.
 request_outcome refuse_request(refusal_access session, const unit& request);
 

@@ -2,6 +2,7 @@
 
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refusal.hpp"
 
 namespace pgtorii::core {
 
@@ -9,6 +10,7 @@ using runtime::task;
 
 task<request_outcome> fail_request(connection_access session, const unit& request)
 {
+    if (session.transaction().status() != 'I') session.client().send_refusal();
     if (!session.client().is_over()) co_await fail_after_local_error(session);
     co_return refuse_request(session, request);
 }
@@ -19,19 +21,25 @@ task<request_outcome> fail_if_canceled(connection_access session, const unit& re
     if (!client.is_over()) {
         if (!client.wants_cancel) co_return request_outcome::pending;
         client.log_received(client.input.bytes().first(request.bytes));
-        client.send_error_or_cancel({});
+        client.refuse({});
     }
     co_return co_await fail_request(session, request);
 }
 
-task<> fail_segment(connection_access session)
+task<> fail_segment(connection_access session, bool is_whole)
 {
     // abandon_request() closes the connection that has this request's BEGIN, so that transaction is
     // lost.
     const bool has_begun =
         session.transaction().status() == 'I' && session.record().tracker.unit_is_open();
+    const bool is_idle = session.transaction().status() == 'I' && !has_begun;
+    if (!is_idle) session.client().send_refusal();
     abandon_request(session);
     if (has_begun) lose_transaction(session);
+    if (is_idle && !session.client().is_over())
+        (void)answer_refusal(session,
+                             {.type = unit::kind::extended, .is_whole = is_whole, .has_end = false},
+                             session.client().unread());
     co_await fail_after_local_error(session);
 }
 

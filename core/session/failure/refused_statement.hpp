@@ -9,12 +9,12 @@
 
 namespace pgtorii::core {
 
-/// Ends an unsent request. The client has received the error.
+/// Ends an unsent request. The client has a refusal, or has received an error.
 runtime::task<request_outcome> fail_request(connection_access session, const unit& request);
 /// Answers a request that the client has canceled while it waited. Returns `pending` if it has not.
 runtime::task<request_outcome> fail_if_canceled(connection_access session, const unit& request);
-/// Ends a request whose next segment (its part for one node) cannot be sent. The client has
-/// received the error.
-runtime::task<> fail_segment(connection_access session);
+/// Ends a request whose next segment (its part for one node) cannot be sent. The client's refusal
+/// says why. `is_whole` is that of the segment.
+runtime::task<> fail_segment(connection_access session, bool is_whole);
 
 }  // namespace pgtorii::core

@@ -1,7 +1,6 @@
 #include "core/session/local/deferred_begin.hpp"
 
-#include "core/base/ascii.hpp"
-#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/sole_statement.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
@@ -9,12 +8,9 @@
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
-#include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
-#include "routing/sql/lexer.hpp"
 
 #include <algorithm>
-#include <optional>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -24,57 +20,6 @@ namespace pgtorii::core {
 using routing::statement_kind;
 
 namespace {
-
-/// The only statement of a request.
-struct sole_statement {
-    const routing::query_facts_ptr& facts;
-    std::string_view sql;
-    std::span<const routing::assignment> assignments;
-    bool has_parameters = false;
-};
-
-/// Returns the request's only statement. Accepts a Query, or [Parse] Bind [Describe] Execute Sync
-/// with the unnamed portal.
-std::optional<sole_statement> sole_statement_of(const client& client, const unit_at_work& work,
-                                                const unit& request)
-{
-    constexpr auto header_bytes = protocol::frame_header::size;
-    if (!request.is_whole || !request.has_end || !work.facts || work.facts->is_multi())
-        return std::nullopt;
-    const auto bytes = client.input.bytes().first(request.bytes);
-    if (request.type == unit::kind::query) {
-        const auto text = protocol::as_text(bytes.subspan(header_bytes));
-        if (text.empty() || text.find('\0') != text.size() - 1) return std::nullopt;
-        return sole_statement{work.facts, text.substr(0, text.size() - 1),
-                              work.facts->first().assignments};
-    }
-    auto next = work.items.begin();
-    const auto take = [&](char type) -> const request_message* {
-        const bool fits =
-            next != work.items.end() && next->type == type && !next->is_broken &&
-            !next->extra().conflict &&
-            (type == 'P' || type == 'S' || (next->names_portal && next->name.empty()));
-        return fits ? &*next++ : nullptr;
-    };
-    const auto* const parse = take('P');
-    const auto* const bind = take('B');
-    take('D');
-    if (!bind || !take('E') || !take('S') || (parse && parse->statement != bind->statement))
-        return std::nullopt;
-    const auto& run = bind->bound_statement();
-    if (!run || !run->facts || run->is_sql) return std::nullopt;
-    const auto values =
-        protocol::read_bind(bytes.subspan(bind->offset + header_bytes, bind->total - header_bytes));
-    if (!values) return std::nullopt;
-    return sole_statement{run->facts, run->text, run->assignments(),
-                          values->parameter_count > 0 || !run->declared_types.empty()};
-}
-
-/// Returns false if a server might refuse the statement, for its parameters or its encoding.
-bool is_certain_to_succeed(const sole_statement& statement)
-{
-    return !statement.has_parameters && std::ranges::none_of(statement.sql, routing::is_high);
-}
 
 /// Returns true if `input` goes on after its first request.
 bool has_several_requests(std::span<const std::byte> input)
@@ -100,21 +45,8 @@ void answer_transaction_control(reply_access session, server_link& primary, cons
     session.record().tracker.sent(*statement.facts, *client.rules());
     complete_without_server(session, primary, statement.facts->first(), tag, status);
 
-    auto& out = session.home().replies;
-    if (work.items.empty()) drop_unnamed_objects(session.record(), work);
-    for (const auto& item : work.items) {
-        if (item.type == 'P') {
-            session.record().prepared.add(item.statement);
-            out.parse_complete();
-        } else if (item.type == 'B') {
-            out.bind_complete();
-        } else if (item.type == 'D') {
-            out.head('n', sizeof(std::uint32_t));  // NoData
-        }
-    }
-    work.portals.clear();
-    out.command_complete(tag);
-    out.ready_for_query(status);
+    add_completion(session.home(), session.record(), work, tag);
+    session.home().replies.ready_for_query(status);
     client.send_replies();
     client.input.consume(request.bytes);
 }
@@ -145,7 +77,7 @@ void route_setting_to_standby(routing_access session, const unit& request, unit_
         !session.record().tracker.traits().transaction_shareable) {
         return;
     }
-    const auto statement = sole_statement_of(session.client(), session.work(), request);
+    const auto statement = sole_statement_of(session.client().unread(), session.work(), request);
     if (!statement || statement->facts->matches_query_pattern) return;
 
     const auto& first = statement->facts->first();
@@ -187,13 +119,12 @@ bool defer_begin(reply_access session, server_link& link, const unit& request)
         begin.begin_isolation == routing::isolation::serializable) {
         return false;
     }
-    const auto statement = sole_statement_of(client, session.work(), request);
+    const auto statement = sole_statement_of(client.unread(), session.work(), request);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
-    const bool is_start = equals_ignoring_case(routing::lexer{statement->sql}.next().text, "start");
+
     session.transaction().forget_ended_reads();
     suspend_session_timeout(session.home(), link);
-    answer_transaction_control(session, link, request, *statement,
-                               is_start ? "START TRANSACTION" : "BEGIN");
+    answer_transaction_control(session, link, request, *statement, tag_of_begin(*statement));
     session.transaction().defer();
     return true;
 }
@@ -209,7 +140,7 @@ bool end_deferred(reply_access session, const unit& request)
         session.effects().need_review()) {
         return false;
     }
-    const auto statement = sole_statement_of(session.client(), session.work(), request);
+    const auto statement = sole_statement_of(session.client().unread(), session.work(), request);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     session.transaction().end_deferral();
     session.work().deferral_limit.reset();

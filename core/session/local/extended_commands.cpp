@@ -192,7 +192,8 @@ task<bool> answer_command_messages(local_answer_access session, const unit& requ
         client.send_replies();
         client.input.consume(item.total);
         left -= item.total;
-        if (error) client.send_error_or_cancel(*error);
+        if (error) client.refuse(*error);
+        client.send_refusal();
         if (item.type == 'P' && refuses_statements(client, session.record()))
             client.is_ending = true;
         must_pause |= item.type == 'E' || !client.output.is_empty();

@@ -18,7 +18,7 @@ request_outcome end_cache_wait(local_answer_access session, const unit& request)
 {
     if (!session.client().wants_cancel || session.transaction().status() != 'I')
         return unless_session_ended(session, request_outcome::pending);
-    session.client().send_error_or_cancel({});
+    session.client().refuse({});
     return refuse_request(session, request);
 }
 
@@ -31,7 +31,7 @@ task<request_outcome> answer_command(connection_access session, const unit& requ
         if (session.work().facts->first().destination == routing::destination::local)
             co_await yield_to_other_sessions(session.client());
         if (const auto error = co_await collect_for_command(session, snapshot)) {
-            session.client().send_error_or_cancel(*error);
+            session.client().refuse(*error);
             co_return co_await fail_request(session, request);
         }
     }

@@ -199,12 +199,12 @@ void client::send_error(const protocol::pg_error& error)
     send_replies();
 }
 
-void client::send_error_or_cancel(const protocol::pg_error& otherwise)
+void client::refuse(protocol::pg_error otherwise)
 {
     if (is_over()) return;
-    const protocol::pg_error cancelled{.sqlstate = "57014",
-                                       .message = "canceling statement due to user request"};
-    send_error(std::exchange(wants_cancel, false) ? cancelled : otherwise);
+    if (std::exchange(wants_cancel, false))
+        otherwise = {.sqlstate = "57014", .message = "canceling statement due to user request"};
+    refusal_ = std::make_unique<protocol::pg_error>(std::move(otherwise));
 }
 
 void client::send_fatal(const protocol::pg_error& error)

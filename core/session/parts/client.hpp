@@ -220,9 +220,16 @@ public:
     {
         return check_message_size(header, settings->message_size_max);
     }
-    /// Fails a request that was waiting: with 57014 if the client canceled it, else with
-    /// `otherwise`.
-    void send_error_or_cancel(const protocol::pg_error& otherwise);
+    /// Records why the request cannot be served: 57014 if the client has canceled it, else
+    /// `otherwise`. failure/refusal.hpp decides how and when the client receives that.
+    void refuse(protocol::pg_error otherwise);
+    bool has_refusal() const { return refusal_ != nullptr; }
+    protocol::pg_error take_refusal() { return *std::exchange(refusal_, nullptr); }
+    /// Sends the recorded refusal, if any, as an ERROR.
+    void send_refusal()
+    {
+        if (has_refusal()) send_error(take_refusal());
+    }
     /// Rejects an invalid, unexpected or oversized message. The next message cannot be located.
     void refuse_message(protocol::frame_header header);
 
@@ -282,9 +289,10 @@ private:
     session_activity activity_ = session_activity::logging_in;  // as counted in the statistics
     std::array<char, 5> sqlstate_{};
     bool is_batching_ = false;
-    cluster_context* cluster_ = nullptr;           // null before the startup message
-    std::unique_ptr<application_names> names_;     // null if both equal the pool's application_name
-    std::unique_ptr<std::string> held_notices_;    // null if no notice is waiting
+    cluster_context* cluster_ = nullptr;         // null before the startup message
+    std::unique_ptr<application_names> names_;   // null if both equal the pool's application_name
+    std::unique_ptr<std::string> held_notices_;  // null if no notice is waiting
+    std::unique_ptr<protocol::pg_error> refusal_;
     mutable database_catalog* catalog_ = nullptr;  // null until first used
     runtime::deadline timeout_;
 };

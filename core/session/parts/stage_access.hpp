@@ -44,7 +44,7 @@ using replay_access = session_view<client, session_record, transaction, const le
 using state_check_access = session_view<client, session_record, transaction, lease, pinning,
                                         pending_effects, unit_at_work, reply_reader>;
 /// For ending a request that is not served.
-using refusal_access = session_view<client, session_record, const transaction, lease, const pinning,
+using refusal_access = session_view<client, session_record, transaction, lease, const pinning,
                                     client_stream, pending_effects, cache_state, unit_at_work>;
 /// For aborting a transaction, or handling the loss of its server.
 using failure_access = session_view<client, session_record, transaction, lease, pinning,

@@ -104,6 +104,12 @@ public:
         apply(placement_event::lose);
         leave_node();
     }
+    /// Records that a block has begun with a refused request, and so counts as lost.
+    void begin_failed(bool is_reported)
+    {
+        lose(is_reported ? std::nullopt : std::optional{-1});
+        lost_node_.reset();
+    }
     /// Records that no server has any part of the transaction.
     void forget()
     {

@@ -5,9 +5,9 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
-#include "core/session/failure/dependent_requests.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/lost_pipeline.hpp"
+#include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/route/remembered_writes.hpp"
@@ -73,19 +73,16 @@ task<bool> continue_transaction(connection_access session, unit_route& route)
     co_return true;
 }
 
-/// Ends a request that has found no server, and whose error the client has received.
-void end_failed_retry(connection_access session, std::span<const std::byte> messages)
+/// Ends a request that has found no server.
+void end_failed_retry(connection_access session, const unit& request,
+                      std::span<const std::byte> messages)
 {
     auto& client = session.client();
     end_writes(client, session.effects(), session.caching());  // they may be announced in memcached
-    std::vector<std::byte> requests{messages.begin(), messages.end()};
-    const auto later = client.unread();
-    requests.insert(requests.end(), later.begin(), later.end());
-    if (session.transaction().status() == 'I' &&
-        ends_after_refusal(client, session.record(), requests)) {
-        client.is_ending = true;
+    if (session.transaction().status() != 'I')
+        client.send_refusal();
+    else if (!answer_refusal(session, request, messages))
         return;
-    }
     session.home().replies.ready_for_query(session.transaction().status());
     client.send_replies();
 }
@@ -138,7 +135,7 @@ task<server_link*> retry_on_primary(connection_access session, const unit& reque
     if (!link && !client.is_over()) co_await fail_after_local_error(session);
     if (client.is_over()) co_return nullptr;
     if (!link) {
-        end_failed_retry(session, messages);
+        end_failed_retry(session, request, messages);
         co_return nullptr;
     }
     if (work.way.reason == routing::reason::read_balanced) {

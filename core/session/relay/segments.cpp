@@ -112,8 +112,8 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
         route = co_await wait_to_route(session, segment);
         if (client.is_over()) co_return nothing;
         if (client.wants_cancel) {
-            client.send_error_or_cancel({});
-            co_await fail_segment(session);
+            client.refuse({});
+            co_await fail_segment(session, segment.is_whole);
             co_return served_segment{};
         }
     }
@@ -142,7 +142,7 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;
         if (client.is_over()) co_return nothing;
         if (!next_connection) {
-            co_await fail_segment(session);
+            co_await fail_segment(session, segment.is_whole);
             co_return served_segment{};
         }
     }

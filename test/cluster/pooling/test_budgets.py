@@ -234,12 +234,12 @@ def test_an_idle_pool_gives_its_connection_up(cluster):
 def test_writes_after_a_begin_or_set_that_gets_no_connection_do_not_commit(cluster):
     named = wire.bind(statement="begin") + wire.execute() + wire.SYNC
     with Gate(cluster, **SMALL_POOL | {"num_init_children": 1}) as gate:
-        for first, ends in ((wire.query("BEGIN"), True), (wire.ask("START TRANSACTION"), True), (named, True),
-                            (wire.query("SET search_path = other"), True),
-                            (wire.ask("SELECT set_config('role', $1, false)", "a"), True),
-                            (wire.query(f"BEGIN; {WRITE} RETURNING WITH (OLD AS o) o.n"), True),
-                            (wire.query(f"BEGIN; {WRITE}" + ", (1)" * 60_000), True),
-                            (wire.query(f"BEGIN; {WRITE}; COMMIT"), False), (wire.query(WRITE), False)):
+        for first, outcome in ((wire.query("BEGIN"), "fails"), (wire.ask("START TRANSACTION"), "fails"), (named, "fails"),
+                               (wire.query("SET search_path = other"), "ends"),
+                               (wire.ask("SELECT set_config('role', $1, false)", "a"), "ends"),
+                               (wire.query(f"BEGIN; {WRITE} RETURNING WITH (OLD AS o) o.n"), "ends"),
+                               (wire.query(f"BEGIN; {WRITE}" + ", (1)" * 60_000), "fails"),
+                               (wire.query(f"BEGIN; {WRITE}; COMMIT"), "goes on"), (wire.query(WRITE), "goes on")):
             with gate.wire() as client:
                 assert not client.ask(wire.parse("BEGIN", "begin"), wire.parse("COMMIT"), wire.SYNC).error
                 with open_writer(gate), wire.Wire(gate.port) as canceler:
@@ -247,9 +247,10 @@ def test_writes_after_a_begin_or_set_that_gets_no_connection_do_not_commit(clust
                                 wire.query("SELECT 'last'"))
                     harness.wait_until(lambda: waiting_count(gate) == 1, "the client waits")
                     canceler.send(wire.cancel_request(client.pid, client.secret)).read_to_end()
-                    assert client.answer(until="E").error["C"] == "57014"
-                if ends:
-                    assert client.read().kind == "E" and client.is_closed()
+                    error = client.answer(until="E").error
+                    assert (error["C"], error["S"]) == ("57014", "FATAL" if outcome == "ends" else "ERROR")
+                if outcome == "ends":
+                    assert client.is_closed()
                 else:
-                    assert [client.answer() for _ in range(4)][-1].one == "last"
-            assert cluster.primary.run("DELETE FROM note WHERE n = -1") == f"DELETE {int(not ends)}"
+                    harness.wait_until(lambda: client.answer().rows == [("last",)], "the last query is answered")
+            assert cluster.primary.run("DELETE FROM note WHERE n = -1") == f"DELETE {int(outcome == 'goes on')}"

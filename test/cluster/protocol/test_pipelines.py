@@ -325,8 +325,7 @@ def test_writes_after_a_begin_that_cannot_be_repeated_do_not_commit(cluster):
     with (with_relay(cluster, pool_mode="transaction", failover_hold_timeout=1, **ONE_SERVER) as (relay, _, client),
           crashed_during(cluster, relay, client,
                          marked_queries("BEGIN", COUNT_ITEMS, "SAVEPOINT s", insert(1), "ROLLBACK"), 2)):
-        assert [client.read().fields()["C"] for _ in range(2)] == ["57P03", "08006"]
-        assert client.is_closed()
+        assert outcomes(client, 5) == ["ok T", "57P03 E", "25P02 E", "25P02 E", "ok I"]
 
 
 def test_an_invalid_length_after_a_begin_ends_only_its_session(cluster):

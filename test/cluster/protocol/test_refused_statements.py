@@ -1,7 +1,9 @@
-"""A statement that is canceled while it waits in pgtorii aborts its transaction, as it would on a server."""
+"""What follows a request that is refused, or canceled while it waits in pgtorii, never runs as if it had succeeded."""
 
+import contextlib
 import itertools
 import select
+import signal
 
 import harness
 import wire
@@ -21,14 +23,18 @@ def parse_bind_execute(sql: str) -> bytes:
     return parse(sql) + bind() + execute()
 
 
-def cancel_until_answered(gate, client) -> None:
+def answer_after_cancel(gate, client) -> wire.Answer:
     """Repeats the cancel request, because one that overtakes the statement has no effect."""
     def is_answered() -> bool:
         send_cancel(gate.port, client)
         return bool(select.select([client.socket], [], [], 1)[0])
 
     harness.wait_until(is_answered, "the statement is canceled")
-    answer = client.answer()
+    return client.answer()
+
+
+def cancel_until_answered(gate, client) -> None:
+    answer = answer_after_cancel(gate, client)
     assert (answer.error["C"], answer.status) == ("57014", "E")
 
 
@@ -72,3 +78,83 @@ def test_a_cancel_during_a_wait_for_replay_aborts_the_transaction(cluster):
                     client.send(parse_bind_execute("TABLE other"), SYNC)
                     cancel_until_answered(gate, client)
                     assert_aborted(cluster, client)
+
+
+@contextlib.contextmanager
+def full_pool(cluster, **settings):
+    """Yields the gate, a client, and the client that holds the only connection."""
+    with (Gate(cluster, weights=(1, 0), pool_mode="transaction", num_init_children=1, max_pool=1,
+               **{"query_wait_timeout": 1, **settings}) as gate, gate.wire() as client, gate.wire() as holder):
+        holder.query("BEGIN; TABLE other")
+        yield gate, client, holder
+
+
+def test_a_refused_begin_begins_a_failed_transaction(cluster):
+    for form in (query, wire.ask):
+        with full_pool(cluster) as (_, client, holder):
+            answer = client.ask(form("BEGIN"))
+            assert (answer.tags, answer.status) == (["BEGIN"], "T")
+            holder.query("COMMIT")
+            for sqlstate in ("53300", "25P02"):
+                answer = client.ask(form("INSERT INTO kept VALUES (1)"))
+                assert (answer.error["C"], answer.status) == (sqlstate, "E")
+            answer = client.ask(form("ROLLBACK"))
+            assert (answer.kinds[-2:], answer.notices, answer.status) == ("CZ", [], "I")
+            assert client.query("SELECT count(*) FROM kept").one == "0"
+
+
+def test_the_end_of_a_refused_transaction_needs_no_connection(cluster):
+    with full_pool(cluster, query_wait_timeout=100) as (gate, client, _):
+        for form, (end, sqlstate) in itertools.product((query, wire.ask), (("ROLLBACK", None), ("COMMIT", "57014"))):
+            client.send(form("BEGIN"))
+            assert answer_after_cancel(gate, client).status == "T"
+            answer = client.ask(form(end))
+            assert (answer.error and answer.error["C"], answer.status) == (sqlstate, "I")
+
+
+def test_a_refused_batch_that_begins_a_transaction_leaves_it_failed(cluster):
+    insert = "INSERT INTO kept VALUES (1)"
+    batches = (query(f"BEGIN; {insert}"), parse_bind_execute("BEGIN") + wire.ask(insert),
+               parse_bind_execute("SET work_mem = 9000") + wire.ask("BEGIN"))
+    with full_pool(cluster, query_wait_timeout=100) as (gate, client, holder):
+        for batch in batches:
+            client.send(batch)
+            answer = answer_after_cancel(gate, client)
+            assert (answer.error["C"], answer.status) == ("57014", "E")
+            holder.query("COMMIT")
+            assert_aborted(cluster, client)
+            holder.query("BEGIN; TABLE other")
+
+
+def test_a_refused_read_or_write_gets_an_error(cluster):
+    with full_pool(cluster, query_wait_timeout=100) as (gate, client, holder):
+        for request in (query("TABLE kept"), wire.ask("DELETE FROM kept"), parse("TABLE kept") + SYNC,
+                        query("BEGIN; SET LOCAL work_mem = 9000; DELETE FROM kept; COMMIT"),
+                        query(f"INSERT INTO kept SELECT length('{'x' * 300_000}')")):
+            client.send(request)
+            answer = answer_after_cancel(gate, client)
+            assert (answer.error["S"], answer.error["C"], answer.status) == ("ERROR", "57014", "I")
+        holder.query("COMMIT")
+        assert client.query("SELECT count(*) FROM kept").one == "0"
+
+
+def test_any_other_refused_request_ends_the_session(cluster):
+    requests = (query("SET search_path = b"), wire.ask("SET ROLE postgres"), parse("SET search_path = b") + SYNC,
+                query("SELECT set_config('app.tenant', 'b', false)"), query("CREATE TABLE more (n int)"),
+                query(f"BEGIN; SELECT '{'x' * 5_000_000}'"))
+    with full_pool(cluster) as (gate, _, _), contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(gate.wire()) for _ in requests]
+        for client, request in zip(clients, requests):
+            with contextlib.suppress(ConnectionError):  # the long one is not read to its end
+                client.send(request)
+        for client in clients:
+            error = client.answer(until="E").error
+            assert (error["S"], error["C"]) == ("FATAL", "53300")
+
+
+def test_a_session_ends_if_its_setting_is_lost_with_the_primary():
+    with harness.Cluster(0) as cluster, Gate(cluster, weights=(1,)) as gate, gate.wire() as client:
+        client.send(query("SET search_path = b; SELECT pg_sleep(100)"))
+        cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
+        cluster.primary.stop(signal.SIGKILL)
+        assert client.answer().error["S"] == "FATAL"

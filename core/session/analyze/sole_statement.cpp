@@ -1,0 +1,78 @@
+#include "core/session/analyze/sole_statement.hpp"
+
+#include "core/base/ascii.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/client_messages.hpp"
+#include "routing/sql/lexer.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+std::optional<sole_statement> sole_statement_of(std::span<const std::byte> input,
+                                                const unit_at_work& work, const unit& request)
+{
+    constexpr auto header_bytes = protocol::frame_header::size;
+    if (!request.is_whole || !request.has_end || !work.facts || work.facts->is_multi())
+        return std::nullopt;
+    const auto bytes = input.first(request.bytes);
+    if (request.type == unit::kind::query) {
+        const auto text = protocol::as_text(bytes.subspan(header_bytes));
+        if (text.empty() || text.find('\0') != text.size() - 1) return std::nullopt;
+        return sole_statement{work.facts, text.substr(0, text.size() - 1),
+                              work.facts->first().assignments};
+    }
+    auto next = work.items.begin();
+    const auto take = [&](char type) -> const request_message* {
+        const bool fits =
+            next != work.items.end() && next->type == type && !next->is_broken &&
+            !next->extra().conflict &&
+            (type == 'P' || type == 'S' || (next->names_portal && next->name.empty()));
+        return fits ? &*next++ : nullptr;
+    };
+    const auto* const parse = take('P');
+    const auto* const bind = take('B');
+    take('D');
+    if (!bind || !take('E') || !take('S') || (parse && parse->statement != bind->statement))
+        return std::nullopt;
+    const auto& run = bind->bound_statement();
+    if (!run || !run->facts || run->is_sql) return std::nullopt;
+    const auto values =
+        protocol::read_bind(bytes.subspan(bind->offset + header_bytes, bind->total - header_bytes));
+    if (!values) return std::nullopt;
+    return sole_statement{run->facts, run->text, run->assignments(),
+                          values->parameter_count > 0 || !run->declared_types.empty()};
+}
+
+bool is_certain_to_succeed(const sole_statement& statement)
+{
+    return !statement.has_parameters && std::ranges::none_of(statement.sql, routing::is_high);
+}
+
+std::string_view tag_of_begin(const sole_statement& begin)
+{
+    const bool is_start = equals_ignoring_case(routing::lexer{begin.sql}.next().text, "start");
+    return is_start ? "START TRANSACTION" : "BEGIN";
+}
+
+void add_completion(session_home& home, session_record& record, unit_at_work& work,
+                    std::string_view tag)
+{
+    auto& out = home.replies;
+    if (work.items.empty()) drop_unnamed_objects(record, work);
+    for (const auto& item : work.items) {
+        if (item.type == 'P') {
+            record.prepared.add(item.statement);
+            out.parse_complete();
+        } else if (item.type == 'B') {
+            out.bind_complete();
+        } else if (item.type == 'D') {
+            out.head('n', sizeof(std::uint32_t));  // NoData
+        }
+    }
+    work.portals.clear();
+    out.command_complete(tag);
+}
+
+}  // namespace pgtorii::core
