@@ -132,7 +132,9 @@ constexpr parameter load_balancing_rows[] = {
         "causal_reads_timeout",
         "Maximum time that a causal read waits for a standby to replay the required WAL before it "
         "is sent to the primary; 0 disables waiting. With auto, a read waits up to 100ms, but only "
-        "if the primary has no weight or causal_reads is cluster.")
+        "if the primary has no weight or causal_reads is cluster, or for the snapshot of a "
+        "REPEATABLE READ transaction. With load_balance_driver_transactions, it also waits for a "
+        "standby that lags by less than causal_reads_poll.")
         .range(0, 3600000)
         .at_reload()
         .ours(),
@@ -162,7 +164,8 @@ constexpr parameter load_balancing_rows[] = {
         "defer_begin", "on",
 
         "Answers BEGIN at once and sends it to the primary with the first statement that needs "
-        "the primary, starting with the fourth transaction of a session. BEGIN is not deferred "
+        "the primary, starting with the fourth transaction of a session (with "
+        "load_balance_driver_transactions, the first). BEGIN is not deferred "
         "with READ WRITE or SERIALIZABLE, in a pinned session, or with log_per_node_statement. A "
         "deferred BEGIN loses its comments.")
         .at_reload()
@@ -179,6 +182,24 @@ constexpr parameter load_balancing_rows[] = {
         "load_balance_read_write_transactions", "on",
         "Lets standbys and the query cache serve reads in transactions that may write. If off, "
         "they serve only single statements and READ ONLY transactions.")
+        .at_reload()
+        .ours(),
+    row<&settings::load_balance_driver_transactions>(
+        "load_balance_driver_transactions", "off",
+        "Load-balances the reads of a transaction also if BEGIN is sent in one batch with them, as "
+        "pgjdbc does, "
+        "or if their Sync comes late. With causal_reads, settings and savepoints no longer keep a "
+        "READ ONLY "
+        "transaction on the primary. A transaction fails with SQLSTATE 40001 if it uses a table "
+        "again that was "
+        "emptied, replaced or altered since it read it on a standby.")
+        .at_reload()
+        .ours(),
+    row<&settings::load_balance_repeatable_read>(
+        "load_balance_repeatable_read", "off",
+        "Runs a REPEATABLE READ READ ONLY transaction on one standby that has replayed all earlier "
+        "writes. Requires "
+        "causal_reads. VACUUM or DDL can cancel such a transaction with SQLSTATE 40001.")
         .at_reload()
         .ours(),
 };

@@ -446,6 +446,8 @@ struct settings {
     bool defer_begin{};
     bool load_balance_after_set_config{};
     bool load_balance_read_write_transactions{};
+    bool load_balance_driver_transactions{};
+    bool load_balance_repeatable_read{};
     bool resolve_commits{};
     int query_wait_queue_max{};  ///< Clients that wait for a server connection; zero: no limit.
     int min_pool_size{};         ///< Connections of a pool to a server that don't expire.

@@ -14,6 +14,10 @@ struct time_limits {
     milliseconds deferred_begin = from("PGTORII_TEST_DEFERRED_BEGIN_MS", 10);
     /// How long BEGIN is held back from the primary in a transaction that reads from a standby.
     milliseconds deferred_read = from("PGTORII_TEST_DEFERRED_READ_MS", 200);
+    /// How long a read waits for its Sync before it is sent without.
+    milliseconds late_sync = from("PGTORII_TEST_LATE_SYNC_MS", 3000);
+    /// How long a transaction keeps its locks on a standby that it does not use.
+    milliseconds idle_standby = from("PGTORII_TEST_IDLE_STANDBY_MS", 250);
     /// The pause after which a session that runs much DDL releases its connections.
     milliseconds ddl_pause = from("PGTORII_TEST_DDL_PAUSE_MS", 20);
     /// In session pooling, the pause after which a session that has run unknown code is checked for

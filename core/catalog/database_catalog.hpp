@@ -1,8 +1,10 @@
 #pragma once
 
 #include "core/base/clock.hpp"
+#include "core/catalog/altered_tables.hpp"
 #include "core/catalog/custom_settings.hpp"
 #include "core/catalog/lookup_queue.hpp"
+#include "core/catalog/primary_transactions.hpp"
 #include "core/links/catalog_change_counter.hpp"
 #include "routing/catalog/effect_check.hpp"
 #include "routing/effects/reachable_code.hpp"
@@ -28,6 +30,8 @@ class database_catalog : public catalog_change_counter {
 public:
     lookup_queue lookups;
     custom_settings settings;
+    core::altered_tables altered_tables;
+    core::primary_transactions primary_transactions;
     /// An administrator has revoked set_config(), so pgtorii's internal queries can't limit their
     /// waits for locks.
     std::atomic<bool> refuses_set_config{false};

@@ -1,5 +1,6 @@
 #include "core/session/request_loop.hpp"
 
+#include "core/base/time_limits.hpp"
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/long_statement.hpp"
 #include "core/session/analyze/pin_rules.hpp"
@@ -28,7 +29,9 @@
 #include "core/session/read/read.hpp"
 #include "core/session/relay/relay.hpp"
 #include "core/session/replies/replies.hpp"
+#include "core/session/route/batches.hpp"
 #include "core/session/route/route.hpp"
+#include "core/session/route/standby_transactions.hpp"
 #include "core/session/send/queued_requests.hpp"
 #include "core/session/send/send.hpp"
 #include "protocol/message.hpp"
@@ -63,6 +66,7 @@ task<bool> serve_request(session_state& session, unit request)
     request_result result;
     auto& route = result.route;
     begin_request(session);
+    if (may_be_batch(session, request)) split_batch(session, request);
     std::shared_ptr<const routing::analyzed_text> long_statement;
     if (request.bytes > inline_analysis_bytes_max) [[unlikely]] {
         long_statement = co_await analyze_long_statement(client, request.bytes);
@@ -131,9 +135,11 @@ task<bool> serve_request(session_state& session, unit request)
             if (has_slot) link = check_out_after_queue(session, request, route);
         }
         if (has_slot && !link) link = co_await check_out(session, request, route);
-        if (!link || client.is_over())
+        if (!link || client.is_over() ||
+            (may_conflict(session) && refuse_conflict(session, request, *link)))
             result.take(co_await fail_request(session, request));
-        else if (session.transaction.may_defer_begin() && defer_begin(session, *link, request))
+        else if (may_defer_begin(client, session.transaction) &&
+                 defer_begin(session, *link, request))
             result.take(request_outcome::answered_locally);
     }
 
@@ -242,9 +248,10 @@ task<bool> check_standbys(session_state& session)
     co_return !is_session_over(session);
 }
 
-task<bool> wait_for_message(idle_access session)
+task<bool> wait_for_message(session_state& session)
 {
-    co_await wait_for_rest(session);
+    co_await wait_for_rest(session,
+                           may_await_sync(session) ? fixed_limits.late_sync : partial_request_wait);
     co_return true;
 }
 
@@ -284,6 +291,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
     if (session.transaction.is_deferred() &&
         has_deferral_expired(client, session.transaction, *session.work))
         return begin_between_requests(session);
+    if (session.work->standby.is_idle()) leave_idle_standby(session);
     session.idle_time.begin(session.transaction.is_open());
     client.note_activity(session.transaction.status() == 'I'
                              ? session_activity::idle

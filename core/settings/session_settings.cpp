@@ -165,12 +165,38 @@ bool session_settings::record_has_uncommitted() const
         kept().uncommitted, [](const change& each) { return each.kind != setting_change::none; });
 }
 
-std::vector<std::string> session_settings::transaction_statements(std::size_t from) const
+bool session_settings::keep_savepoint_command(std::string_view sql)
+{
+    constexpr std::size_t command_count_max = 2000;
+    constexpr std::size_t command_bytes_max = 256;
+    const auto command = without_outer_comments(sql);
+    auto& commands = changeable().savepoint_commands;
+    if (commands.size() >= command_count_max || command.size() > command_bytes_max ||
+        !is_ascii_sql(command))
+        return false;
+    commands.emplace_back(++change_count_, command);
+    return true;
+}
+
+std::vector<std::string> session_settings::transaction_statements(std::size_t from,
+                                                                  bool has_savepoints) const
 {
     std::vector<std::string> statements;
     bool follows_call = false;
+    const auto& commands = kept().savepoint_commands;
+    auto command = has_savepoints
+                       ? std::ranges::upper_bound(commands, from, {},
+                                                  [](const auto& each) { return each.first; })
+                       : commands.end();
+    const auto add_commands_before = [&](std::size_t number) {
+        for (; command != commands.end() && command->first < number; ++command) {
+            statements.push_back(command->second);
+            follows_call = false;
+        }
+    };
     for (const auto& each : kept().uncommitted) {
         if (each.kind == setting_change::none || each.number <= from) continue;
+        add_commands_before(each.number);
         if (!each.is_call)
             statements.push_back(each.sql);
         else if (follows_call)
@@ -179,6 +205,7 @@ std::vector<std::string> session_settings::transaction_statements(std::size_t fr
             statements.push_back("SELECT " + routing::as_call(each.name, each.sql));
         follows_call = each.is_call;
     }
+    add_commands_before(change_count_ + 1);
     return statements;
 }
 
@@ -219,6 +246,7 @@ void session_settings::end_transaction()
         if (std::ranges::any_of(record_->uncommitted, moves_names)) namespace_.reset();
         record_->uncommitted.clear();
     }
+    if (record_ && has_savepoint_) record_->savepoint_commands = {};
     is_overfull_ = has_lost_any_ = has_savepoint_ = false;
     change_count_ = 0;
 }

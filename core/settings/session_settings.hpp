@@ -42,10 +42,14 @@ public:
     /// start-up.
     std::uint64_t version() const { return version_; }
     bool has_uncommitted() const { return record_ && record_has_uncommitted(); }
-    /// Changes of the present transaction, SET LOCAL too, as long as it has no savepoint: what a
-    /// reader that joins it must be brought to, in order. `from`: so many were made before.
+    /// Changes of the present transaction, SET LOCAL too: what a reader that joins it must be
+    /// brought to, in order. `from`: so many were made before.
     std::size_t transaction_change_count() const { return change_count_; }
-    std::vector<std::string> transaction_statements(std::size_t from) const;
+    std::vector<std::string> transaction_statements(std::size_t from,
+                                                    bool has_savepoints = false) const;
+    /// Makes a completed SAVEPOINT, RELEASE or ROLLBACK TO one of those changes. Returns false if
+    /// it cannot be kept; a standby can then no longer follow the transaction.
+    bool keep_savepoint_command(std::string_view sql);
     /// Returns true if one of them may affect how the server parses the next.
     bool transaction_changes_parsing() const;
     /// Returns true if the record will hold this SET, and the others of its statement.
@@ -162,6 +166,7 @@ private:
         /// no mark.
         std::vector<change> uncommitted;
         std::vector<setting> observed;  // with what was set since
+        std::vector<std::pair<std::size_t, std::string>> savepoint_commands;  // with their numbers
     };
     const record& kept() const;
     bool record_has_uncommitted() const;

@@ -83,8 +83,9 @@ struct catalog_facts {
     std::vector<std::string> trees{};  ///< That `tables` belong to.
     /// The tables or trees that the text, its code and the actions of foreign keys write.
     std::vector<std::string> written_tables{};
-    bool writes_are_known = false;  ///< `written_tables` is complete.
-    bool reads_are_known = false;   ///< `tables` includes what functions read.
+    std::vector<std::string> truncated_tables{};  ///< Those of them that it empties.
+    bool writes_are_known = false;                ///< `written_tables` is complete.
+    bool reads_are_known = false;                 ///< `tables` includes what functions read.
     /// For `tables` and `trees`. Nullopt if a write to anything else could change the result.
     std::optional<table_keys> read_keys{};
     table_keys written_keys{};  ///< For `written_tables`.

@@ -254,6 +254,9 @@ void code_walk::visit_writes(const object_visit& visit)
     // A row that moves to another partition is deleted and inserted.
     if ((events & update) != 0 && relation->kind == 'p') events |= insert | delete_;
     if ((events & maintain) == 0) add_written(*relation, inner);
+    if ((events & table_event::truncate) != 0 &&
+        facts_.truncated_tables.size() <= relation_entry::table_count_max)
+        std::ranges::copy(relation->tables, std::back_inserter(facts_.truncated_tables));
     if (relation->kind == 'v') {
         for (const auto each : relation->code.relations) reach(visit.kind, each, inner, events);
     }
@@ -348,8 +351,9 @@ void code_walk::finish()
     // run their domain constraints or casts unnoticed.
     if (code_creates_table_ && has_type_with_code_) effects_ |= unknown;
 
-    for (auto* const each : {&facts_.tables, &facts_.trees, &facts_.written_tables,
-                             &facts_.temporary_tables, &facts_.searched_names})
+    for (auto* const each :
+         {&facts_.tables, &facts_.trees, &facts_.written_tables, &facts_.truncated_tables,
+          &facts_.temporary_tables, &facts_.searched_names})
         sort_names(*each);
     facts_.tables_are_all &= facts_.tables.size() <= relation_entry::table_count_max;
     facts_.writes_are_known =

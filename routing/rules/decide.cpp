@@ -143,18 +143,27 @@ reason failure(const question& asked)
     return asked.session.transaction_failed ? reason::transaction_failed : reason::read_balanced;
 }
 
-reason isolation_level(const question& asked)
+reason judge_isolation(const session_traits& session, const rules& rules)
 {
-    const auto& session = asked.session;
     auto level = session.default_isolation;
     if (session.in_transaction && session.transaction_isolation != isolation::unspecified) {
         level = session.transaction_isolation;
     }
     // A standby refuses serializable. At repeatable read all statements of a transaction must see
     // one snapshot.
-    const bool needs_primary = level == isolation::serializable ||
-                               (level == isolation::repeatable_read && session.in_transaction);
-    return needs_primary ? reason::transaction_isolation : reason::read_balanced;
+    if (level == isolation::serializable) return reason::transaction_isolation;
+    if (level != isolation::repeatable_read || !session.in_transaction ||
+        session.has_standby_snapshot)
+        return reason::read_balanced;
+    if (!session.transaction_read_only) return reason::transaction_isolation;
+    if (!rules.balances_repeatable_read()) return reason::repeatable_read_only;
+    return session.is_remembered_transaction ? reason::remembered_transaction
+                                             : reason::read_balanced;
+}
+
+reason isolation_level(const question& asked)
+{
+    return judge_isolation(asked.session, asked.rules);
 }
 
 reason schema_changes(const question& asked)
@@ -164,35 +173,54 @@ reason schema_changes(const question& asked)
 }
 
 /// disable_load_balance_on_write, but for the tables of the dml_adaptive modes.
-reason writes(const question& asked)
+reason judge_writes(const session_traits& session, const rules& rules)
 {
-    const auto& session = asked.session;
-    const auto mode = asked.mode;
+    const auto mode = rules.parameters().disable_load_balance_on_write;
+    if (session.has_standby_snapshot) return reason::read_balanced;
     if (mode == write_effect::always && session.session_written) return reason::session_written;
     if (!session.in_transaction || mode == write_effect::off) return reason::read_balanced;
-    if (asked.is_adaptive) {
+    if (mode == write_effect::dml_adaptive || mode == write_effect::dml_adaptive_global) {
         const bool is_everything = session.written != nullptr && session.written->is_everything();
         return is_everything ? reason::transaction_written : reason::read_balanced;
     }
-    if (session.transaction_written)
-        return session.transaction_has_only_set ? reason::transaction_setting
-                                                : reason::transaction_written;
+    if (session.transaction_written) {
+        if (!session.transaction_has_only_set) return reason::transaction_written;
+        if (session.why_not_shareable == reason::transaction_savepoint)
+            return reason::transaction_savepoint;
+        if (!session.transaction_read_only ||
+            !rules.balances_whole_read_only(session.transaction_isolation))
+            return reason::transaction_setting;
+    }
     const bool lasts = mode == write_effect::trans_transaction;
     return lasts && session.session_transaction_written ? reason::session_written
                                                         : reason::read_balanced;
+}
+
+reason writes(const question& asked)
+{
+    return judge_writes(asked.session, asked.rules);
+}
+
+reason judge_sharing(const session_traits& session, const rules& rules)
+{
+    if (!session.transaction_shareable) return session.why_not_shareable;
+    const bool may_share =
+        session.transaction_read_only || rules.parameters().load_balance_read_write_transactions;
+    return may_share ? reason::read_balanced : reason::transaction_may_write;
 }
 
 reason shared_transaction(const question& asked)
 {
     const auto& session = asked.session;
     if (!session.in_transaction) return reason::read_balanced;
-    if (!session.transaction_shareable) return reason::transaction_not_shared;
-    if (!session.transaction_read_only &&
-        !asked.rules.parameters().load_balance_read_write_transactions)
-        return reason::transaction_may_write;
-    // Even a READ ONLY transaction may need the primary later, so the primary's time counts.
-    return reads_transaction_time(asked.facts, session) ? reason::transaction_time
-                                                        : reason::read_balanced;
+    if (const auto why = judge_sharing(session, asked.rules); why != reason::read_balanced)
+        return why;
+    // At READ COMMITTED even a READ ONLY transaction may need the primary later, so the primary's
+    // time counts.
+    const bool has_one_server = session.transaction_isolation == isolation::repeatable_read;
+    return !has_one_server && reads_transaction_time(asked.facts, session)
+               ? reason::transaction_time
+               : reason::read_balanced;
 }
 
 reason start_of_text(const question& asked)
@@ -295,7 +323,9 @@ reason written_by_others(const question& asked)
 {
     const auto& session = asked.session;
     const auto* const known = session.table_clock;
-    if (asked.mode != write_effect::dml_adaptive_global || known == nullptr) {
+    if (session.reads_table_under_ddl) return reason::table_written;
+    if (asked.mode != write_effect::dml_adaptive_global || known == nullptr ||
+        session.has_standby_snapshot) {
         return reason::read_balanced;
     }
     if (known->is_cold(session.now)) return reason::cold_start;
@@ -327,7 +357,8 @@ reason delay(const question& asked)
     const auto& view = asked.view;
     const int id = asked.session.balanced_node;
     const bool is_node = id >= 0 && static_cast<std::size_t>(id) < view.nodes.size();
-    if (!is_node || id == view.primary) return reason::read_balanced;
+    if (!is_node || id == view.primary || asked.session.has_standby_snapshot)
+        return reason::read_balanced;
     const auto& node = view.nodes[static_cast<std::size_t>(id)];
     if (!node.is_valid() || !asked.rules.is_late(node)) return reason::read_balanced;
     const bool has_better = asked.rules.parameters().prefer_lower_delay_standby &&
@@ -444,6 +475,14 @@ bool reads_transaction_time(const query_facts& facts, const session_traits& sess
     return session.has_time_literal || facts.first().reads_transaction_time ||
            (work != nullptr && work->reads_transaction_time) ||
            (session.catalog != nullptr && session.catalog->reads_transaction_time);
+}
+
+bool may_share_transaction(const session_traits& session, const rules& rules)
+{
+    return !session.session_pinned && !session.transaction_failed && !session.transaction_has_ddl &&
+           judge_isolation(session, rules) == reason::read_balanced &&
+           judge_writes(session, rules) == reason::read_balanced &&
+           judge_sharing(session, rules) == reason::read_balanced;
 }
 
 decision decide(const query_facts& facts, const session_traits& session,

@@ -59,6 +59,11 @@ enum class reason : std::uint8_t {
     transaction_setting,  // only a setting has counted as a write
     transaction_may_write,
     transaction_time,
+    transaction_batched,  // BEGIN came with other statements, or the Sync came late
+    transaction_savepoint,
+    repeatable_read_only,
+    snapshot_on_primary,
+    remembered_transaction,  // one that began alike has needed the primary
     local_command,
 };
 
@@ -81,12 +86,16 @@ struct decision {
 
 /// What the decision needs to know of the session. session_tracker::traits() fills in most of it.
 struct session_traits {
-    bool in_transaction = false;            ///< The last ReadyForQuery told T or E.
-    bool transaction_failed = false;        ///< It told E.
-    bool transaction_written = false;       ///< A statement of this transaction counted as a write.
-    bool transaction_shareable = false;     ///< A standby may join: read committed, no savepoint.
-    bool transaction_has_ddl = false;       ///< DDL was seen in this transaction.
-    bool transaction_has_only_set = false;  ///< Only settings have counted as its writes.
+    bool in_transaction = false;         ///< The last ReadyForQuery told T or E.
+    bool transaction_failed = false;     ///< It told E.
+    bool transaction_written = false;    ///< A statement of this transaction counted as a write.
+    bool transaction_shareable = false;  ///< A standby may join.
+    reason why_not_shareable = reason::transaction_not_shared;
+    /// A REPEATABLE READ transaction has taken its snapshot on a standby.
+    bool has_standby_snapshot = false;
+    bool transaction_has_ddl = false;  ///< DDL was seen in this transaction.
+    bool transaction_has_only_set =
+        false;  ///< Only settings and savepoints have counted as its writes.
     bool transaction_read_only = false;
     /// A constant or parameter may be 'now' or the like. Needed only in a transaction.
     bool has_time_literal = false;
@@ -111,6 +120,10 @@ struct session_traits {
     int balanced_node = -1;            ///< The session's load balance node, or -1: none chosen yet.
     bool is_remembered_write = false;  ///< Repair: a standby has refused this statement before.
     bool is_not_replayed = false;      ///< Causal reads: no standby has what must be seen.
+
+    /// A transaction that began with this query has needed the primary.
+    bool is_remembered_transaction = false;
+    bool reads_table_under_ddl = false;  ///< A table is being emptied, replaced or altered.
 
     // For dml_adaptive_global.
     const written_table_clock* table_clock = nullptr;  ///< Null: nothing is kept of others' writes.
@@ -140,6 +153,9 @@ inline bool is_plain_read(const query_facts& facts, const catalog_facts* catalog
 
 /// Returns true if the statement may depend on now(), which differs between servers.
 bool reads_transaction_time(const query_facts& facts, const session_traits& session);
+
+/// Returns true unless the session's own history keeps the reads of its transaction on the primary.
+bool may_share_transaction(const session_traits& session, const rules& rules);
 
 /// What one rule says of a statement.
 struct rule_verdict {

@@ -97,13 +97,32 @@ constexpr reason_row reason_rows[] = {
     {reason::transaction_setting, "transaction_setting",
      "the transaction has changed a setting, which counts as a write",
      "Run SET before BEGIN. For set_config() and SET LOCAL, set load_balance_after_set_config = on "
-     "and causal_reads = global."},
+     "and causal_reads = global. In a READ ONLY transaction, load_balance_driver_transactions = on "
+     "does that for all settings."},
     {reason::transaction_may_write, "transaction_may_write", "the transaction is not READ ONLY",
      "Set load_balance_read_write_transactions = on and causal_reads = global, or declare the "
      "transaction READ ONLY."},
     {reason::transaction_time, "transaction_time",
      "the query may use the start time of its transaction",
      "Use statement_timestamp() instead of now() or CURRENT_DATE, or read outside a transaction."},
+    {reason::transaction_batched, "transaction_batched",
+     "BEGIN was sent in one batch with other statements, or the Sync came late",
+     "Set load_balance_driver_transactions = on. Also set causal_reads = global, so that reads "
+     "still see earlier writes."},
+    {reason::transaction_savepoint, "transaction_savepoint", "the transaction has a savepoint",
+     "Declare the transaction READ ONLY, and set load_balance_driver_transactions = on and "
+     "causal_reads = global."},
+    {reason::repeatable_read_only, "repeatable_read_only",
+     "the transaction is REPEATABLE READ and READ ONLY",
+     "Set load_balance_repeatable_read = on and causal_reads = global, and hot_standby_feedback = "
+     "on on the standbys."},
+    {reason::snapshot_on_primary, "snapshot_on_primary",
+     "the first query of the REPEATABLE READ transaction has run on the primary",
+     "Find the reason for that query in SHOW POOL_QUERIES, and follow its remedy."},
+    {reason::remembered_transaction, "remembered_transaction",
+     "a REPEATABLE READ transaction that began with this query has needed the primary",
+     "Move the statement that needed the primary, which the log names, out of the transaction. "
+     "Then restart pgtorii."},
     {reason::local_command, "local_command", "answered by pgtorii itself", "None is needed."},
 };
 

@@ -69,6 +69,19 @@ bool rules::is_exempt_setting(const statement_facts& facts) const
            !facts.changes_default_isolation;
 }
 
+bool rules::balances_repeatable_read() const
+{
+    return parameters_.load_balance_repeatable_read &&
+           parameters_.causal_reads != config::causality::off;
+}
+
+bool rules::balances_whole_read_only(isolation level) const
+{
+    if (level == isolation::repeatable_read) return balances_repeatable_read();
+    return parameters_.load_balance_driver_transactions &&
+           parameters_.causal_reads != config::causality::off;
+}
+
 bool rules::has_function_lists() const
 {
     return is_set(parameters_.read_only_function_list) || is_set(parameters_.write_function_list);
@@ -230,6 +243,8 @@ rules make_rules(const config::settings& settings)
     taken.load_balance_mode = settings.load_balance_mode;
     taken.load_balance_after_set_config = settings.load_balance_after_set_config;
     taken.load_balance_read_write_transactions = settings.load_balance_read_write_transactions;
+    taken.load_balance_driver_transactions = settings.load_balance_driver_transactions;
+    taken.load_balance_repeatable_read = settings.load_balance_repeatable_read;
     taken.causal_reads = settings.causal_reads;
     taken.allow_sql_comments = settings.allow_sql_comments;
     taken.ignore_leading_white_space = settings.ignore_leading_white_space;

@@ -24,6 +24,8 @@ struct routing_parameters {
     bool load_balance_mode = true;
     bool load_balance_after_set_config = false;
     bool load_balance_read_write_transactions = true;
+    bool load_balance_driver_transactions = false;
+    bool load_balance_repeatable_read = false;
     config::causality causal_reads = config::causality::off;
     bool allow_sql_comments = false;
     bool ignore_leading_white_space = true;
@@ -60,6 +62,11 @@ public:
     /// Returns true for another SET LOCAL, or a SET TRANSACTION, that only
     /// load_balance_after_set_config exempts from counting as a write.
     bool is_exempt_setting(const statement_facts& facts) const;
+    /// Returns true if a REPEATABLE READ READ ONLY transaction may run on a standby.
+    bool balances_repeatable_read() const;
+    /// Returns true if a standby follows all settings and savepoints of a READ ONLY transaction at
+    /// this level.
+    bool balances_whole_read_only(isolation level) const;
 
     /// What the functions of `facts` say: read_balanced when they keep nothing on the primary, else
     /// function_list or writing_function. Without the catalog's answer

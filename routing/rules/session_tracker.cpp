@@ -25,11 +25,6 @@ const statement_facts* work_of(const statement_facts& facts, const query_facts* 
     return made.inner ? &made.inner->first() : nullptr;
 }
 
-bool is_standby_level(isolation level)
-{
-    return level == isolation::unspecified || level == isolation::read_committed;
-}
-
 bool keeps_tables(const rules& rules)
 {
     using config::write_effect;
@@ -90,6 +85,21 @@ const written_tables& session_tracker::published() const
     return tables_ ? tables_->published : none;
 }
 
+bool session_tracker::allows_standby(isolation level) const
+{
+    if (level == isolation::repeatable_read) return unit_.may_be_repeatable;
+    return level != isolation::serializable;
+}
+
+/// No transaction is open.
+void session_tracker::forget_sharing()
+{
+    is_shareable_ = is_plain_ = false;
+    is_read_only_ = is_read_only_at_top_ = has_savepoint_ = has_standby_snapshot_ = false;
+    has_passing_table_ = has_chosen_tenant_ = false;
+    why_not_shareable_ = reason::transaction_not_shared;
+}
+
 void session_tracker::begin_unit()
 {
     if (!unit_.is_over) return;
@@ -110,8 +120,8 @@ void session_tracker::note_end(const statement_facts& facts, bool writes)
     const bool ends_savepoint =
         facts.kind == sk::release_savepoint || facts.kind == sk::rollback_to_savepoint;
     const bool may_allow_writes = ends_transaction(facts.kind) || facts.effects_unknown ||
-                                  ends_savepoint || facts.begin_read_write ||
-                                  facts.name == "transaction_read_only";
+                                  (ends_savepoint && !is_read_only_at_top_) ||
+                                  facts.begin_read_write || facts.name == "transaction_read_only";
     if (may_allow_writes) is_read_only_ = false;
     if (facts.kind == sk::set_transaction && facts.name == "transaction" && facts.begin_read_only)
         is_read_only_ = unit_.is_open;
@@ -121,11 +131,14 @@ void session_tracker::note_end(const statement_facts& facts, bool writes)
     } else if (ends_transaction(facts.kind)) {
         if (facts.kind != sk::rollback) unit_.may_commit = true;
         unit_.is_open = facts.chain;
+        unit_.has_sent_end = true;
     } else if (facts.kind == sk::unparsed || facts.kind == sk::commit_prepared) {
         unit_.may_commit = true;
     } else if (writes && !unit_.is_open) {
         unit_.may_commit = true;
     }
+    has_savepoint_ |= facts.kind == sk::savepoint;
+    is_read_only_at_top_ = is_read_only_ && (is_read_only_at_top_ || !has_savepoint_);
 }
 
 void session_tracker::sent(const query_facts& facts, const rules& rules,
@@ -138,6 +151,10 @@ void session_tracker::sent(const query_facts& facts, const rules& rules,
         context.catalog = nullptr;
         context.prepared = nullptr;
     }
+    if (unit_.statements == 0) unit_.starts_with_begin = facts.first().kind == sk::begin;
+    unit_.may_be_batch = rules.parameters().load_balance_driver_transactions;
+    unit_.may_be_repeatable = rules.balances_repeatable_read();
+    unit_.may_have_state = has_standby_snapshot_ || rules.balances_whole_read_only(isolation_);
     unit_.statements += static_cast<std::uint32_t>(facts.statements.size());
     const bool writes =
         !context.is_on_standby && counts_as_write(facts, rules, context.catalog, context.prepared);
@@ -145,8 +162,12 @@ void session_tracker::sent(const query_facts& facts, const rules& rules,
     for (const auto& each : facts.statements) {
         if (each.changes_schema) unit_.changes_schema = true;
         const bool sets = each.kind == sk::set || is_set_by_select(each);
-        if (writes && !sets && each.kind != sk::set_transaction && each.kind != sk::begin)
+        if (writes && !sets && each.kind != sk::set_transaction && each.kind != sk::begin &&
+            !is_savepoint_command(each))
             unit_.writes_data = true;
+        if (each.kind == sk::select || each.kind == sk::prepare ||
+            !is_independent_of_snapshot(each))
+            note_snapshot(context.is_on_standby);
         if ((sets && !each.counts_as_write) || rules.is_exempt_setting(each))
             has_chosen_tenant_ = unit_.chooses_tenant = true;
         note_end(each, writes);
@@ -166,7 +187,8 @@ void session_tracker::sent_unknown()
     ++unit_.statements;
     unit_.writes = unit_.writes_data = true;
     unit_.may_commit = unit_.may_commit || !unit_.is_open;
-    unit_.is_read = is_read_only_ = false;
+    unit_.is_read = is_read_only_ = is_read_only_at_top_ = false;
+    note_snapshot(false);
     tables().of_unit.add_everything();
 }
 
@@ -203,7 +225,7 @@ void session_tracker::completed(const statement_facts& facts, std::string_view t
     } else if (ends_transaction(facts.kind)) {
         end_transaction(facts, facts.kind != sk::rollback && tag != "ROLLBACK");
     } else if (facts.kind == sk::savepoint) {
-        is_shareable_ = false;  // a reader would not have it
+        if (!unit_.may_have_state || !is_read_only_at_top_) unshare(reason::transaction_savepoint);
     } else if (facts.kind == sk::rollback_to_savepoint) {
         // Which of the two the default is now depends on where it was set: the stricter one.
         default_isolation_ = pending_isolation_ =
@@ -246,9 +268,15 @@ void session_tracker::begin_transaction(const statement_facts& begin)
     modes_.change(begin);
     isolation_ = begin.begin_isolation != isolation::unspecified ? begin.begin_isolation
                                                                  : default_isolation_;
-    is_plain_ = is_standby_level(isolation_);
-    // What else the unit holds is in the transaction too, and only one server has it.
-    is_shareable_ = is_plain_ && unit_.statements == 1;
+    is_plain_ = is_shareable_ = allows_standby(isolation_);
+    why_not_shareable_ = is_plain_ ? reason::transaction_not_shared : reason::transaction_isolation;
+    if (unit_.statements == 1) return;
+    // Earlier statements of the unit may have set the transaction's modes, and later ones taken its
+    // snapshot.
+    if (!unit_.starts_with_begin || unit_.has_ended || is_repeatable_read())
+        keep_transaction();
+    else if (!unit_.may_be_batch)
+        unshare(reason::transaction_batched);
 }
 
 /// SET TRANSACTION, or a second BEGIN. READ ONLY changes nothing for a reader on a standby; what
@@ -257,7 +285,11 @@ void session_tracker::change_transaction(const statement_facts& facts)
 {
     const bool is_level = facts.begin_isolation != isolation::unspecified;
     if (is_level) isolation_ = facts.begin_isolation;
-    const bool is_exempt = unit_.chooses_tenant && unit_.statements == 1;  // see sent()
+    const bool may_follow =
+        is_repeatable_read() ? unit_.may_be_repeatable
+                             : unit_.chooses_tenant || (unit_.may_have_state && is_read_only_ &&
+                                                        allows_standby(isolation_));  // see sent()
+    const bool is_exempt = may_follow && unit_.statements == 1;
     if ((is_level && !is_exempt) || facts.begin_deferrable || facts.begin_not_deferrable)
         is_plain_ = is_shareable_ = false;
     modes_.change(facts);
@@ -268,6 +300,8 @@ void session_tracker::end_transaction(const statement_facts& end, bool is_commit
     if (!is_in_block_ && unit_.statements <= 1) return;  // a warning: there was none
     settle_default(is_committed);
     unit_.has_ended = true;
+    has_standby_snapshot_ = false;
+    why_not_shareable_ = reason::transaction_not_shared;
     is_in_block_ = end.chain;
     if (tables_) {
         if (is_committed) tables_->published.add(tables_->written);
@@ -343,9 +377,7 @@ void session_tracker::ready(char status)
         has_ddl_ = has_ddl_ || unit_.changes_schema;
         if (tables_) tables_->written.add(tables_->of_unit);
     } else {
-        is_shareable_ = false;
-        is_plain_ = is_read_only_ = false;
-        has_passing_table_ = has_chosen_tenant_ = false;
+        forget_sharing();
     }
     status_ = status;
     unit_.is_over = true;
@@ -355,8 +387,8 @@ void session_tracker::lost_transaction()
 {
     settle_default(false);
     status_ = 'I';
-    is_written_ = has_ddl_ = is_shareable_ = is_plain_ = is_in_block_ = false;
-    has_passing_table_ = has_chosen_tenant_ = is_read_only_ = false;
+    is_written_ = has_ddl_ = is_in_block_ = false;
+    forget_sharing();
     isolation_ = isolation::unspecified;
     if (tables_) tables_->written.clear();
     unit_.is_over = true;
@@ -369,6 +401,8 @@ session_traits session_tracker::traits() const
     known.transaction_failed = status_ == 'E';
     known.transaction_written = is_written_;
     known.transaction_shareable = is_shareable_;
+    known.why_not_shareable = why_not_shareable_;
+    known.has_standby_snapshot = has_standby_snapshot_;
     known.transaction_has_ddl = has_ddl_;
     known.transaction_has_only_set = has_only_set_;
     known.transaction_read_only = is_read_only_;
@@ -380,6 +414,25 @@ session_traits session_tracker::traits() const
     static const written_tables none;
     known.written = tables_ ? &tables_->written : &none;
     return known;
+}
+
+bool is_independent_of_snapshot(const statement_facts& facts)
+{
+    switch (facts.kind) {
+    case sk::empty:
+    case sk::begin:
+    case sk::set:
+    case sk::set_transaction:
+    case sk::set_constraints:
+    case sk::show:
+    case sk::prepare:
+    case sk::deallocate:
+    case sk::discard:
+    case sk::cursor: return true;
+    default:
+        return ends_transaction(facts.kind) || is_savepoint_command(facts) ||
+               is_set_by_select(facts) || facts.destination == destination::local;
+    }
 }
 
 bool has_session_effects(const query_facts& facts)

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace pgtorii::routing {
 
@@ -54,11 +55,24 @@ public:
     /// A text is about to be sent.
     void sent(const query_facts& facts, const rules& rules, const statement_context& known = {});
     /// The same of a text for which is_plain_read() holds.
-    void sent_plain_read()
+    void sent_plain_read(bool is_on_standby = false)
     {
         begin_unit();
         ++unit_.statements;
+        note_snapshot(is_on_standby);
     }
+    /// A server takes a snapshot. The first decides where a REPEATABLE READ transaction runs.
+    void note_snapshot(bool is_on_standby)
+    {
+        if (isolation_ != isolation::repeatable_read || has_standby_snapshot_) return;
+        if (is_on_standby)
+            has_standby_snapshot_ = true;
+        else
+            unshare(reason::snapshot_on_primary);
+    }
+    bool has_standby_snapshot() const { return has_standby_snapshot_; }
+    /// The transaction's first query has returned nothing on its standby, and runs again.
+    void forget_standby_snapshot() { has_standby_snapshot_ = false; }
     /// So is something that has no text: a FunctionCall, an Execute of a statement that is not
     /// known. A write of everything.
     void sent_unknown();
@@ -131,7 +145,12 @@ public:
         is_pin_in_doubt_ = false;
     }
     /// No standby may join the transaction that is open.
-    void keep_transaction() { is_shareable_ = false; }
+    void keep_transaction() { unshare(reason::transaction_not_shared); }
+    bool is_shareable() const { return is_shareable_; }
+    bool is_repeatable_read() const { return isolation_ == isolation::repeatable_read; }
+    /// Returns true if the transaction is READ ONLY, and a setting or savepoint has counted as a
+    /// write.
+    bool is_read_only_with_state() const { return is_read_only_ && is_written_ && has_only_set_; }
 
     // The unit at work, or the last one when the next has not begun.
     bool unit_writes() const { return unit_.writes; }  ///< Something counted as a write.
@@ -141,6 +160,8 @@ public:
     bool unit_may_commit() const { return !unit_.is_over && unit_.may_commit; }
     /// A transaction is open behind all that was sent, unless something has failed.
     bool unit_is_open() const { return unit_.is_over ? status_ != 'I' : unit_.is_open; }
+    /// Returns true if the end of a transaction has been sent, but its ReadyForQuery has not come.
+    bool unit_ends_transaction() const { return !unit_.is_over && unit_.has_sent_end; }
     bool unit_is_single() const { return unit_.statements == 1; }
     /// The schema may have changed, by the unit or by the transaction that it has ended: what the
     /// catalog said of the database holds no longer.
@@ -170,8 +191,20 @@ private:
         bool pins = false;       // an EXECUTE in it may leave session state
         bool has_ended = false;  // a transaction, in this unit
         bool has_failed = false;
+        bool has_sent_end = false;
+        bool starts_with_begin = false;
+        // What the rules allowed when its last statement was sent.
+        bool may_be_batch = false;
+        bool may_be_repeatable = false;
+        bool may_have_state = false;  // settings and savepoints, if the transaction is READ ONLY
     };
 
+    void unshare(reason why)
+    {
+        if (std::exchange(is_shareable_, false)) why_not_shareable_ = why;
+    }
+    bool allows_standby(isolation level) const;
+    void forget_sharing();
     void begin_unit();
     void note_end(const statement_facts& facts, bool writes);
     void note_written(const statement_facts& facts, const rules& rules,
@@ -193,7 +226,11 @@ private:
     bool is_written_ = false;
     bool has_only_set_ = false;  // valid while is_written_
     bool has_chosen_tenant_ = false;
-    bool is_read_only_ = false;  // as of the last statement sent
+    bool is_read_only_ = false;         // as of the last statement sent
+    bool has_savepoint_ = false;        // likewise
+    bool is_read_only_at_top_ = false;  // so that no savepoint can undo it
+    bool has_standby_snapshot_ = false;
+    reason why_not_shareable_ = reason::transaction_not_shared;
     bool has_ddl_ = false;
     bool ended_ddl_ = false;  // the last ready() has ended a transaction with DDL
     bool is_shareable_ = false;
@@ -217,6 +254,16 @@ private:
     table_record& tables();
     std::unique_ptr<table_record> tables_;  // null: none were ever noted
 };
+
+inline bool is_savepoint_command(const statement_facts& facts)
+{
+    return facts.kind == statement_kind::savepoint ||
+           facts.kind == statement_kind::release_savepoint ||
+           facts.kind == statement_kind::rollback_to_savepoint;
+}
+/// Returns true if the statement may run on the primary while its transaction has a snapshot on a
+/// standby.
+bool is_independent_of_snapshot(const statement_facts& facts);
 
 /// Whether the session has to be told when a statement of this text is completed.
 bool has_session_effects(const query_facts& facts);

@@ -90,7 +90,7 @@ public:
         for (auto& call : facts.set_config_calls) narrow(call.value.text);
         for (auto* const names :
              {&facts.relations, &facts.functions, &facts.operators, &facts.cast_types,
-              &facts.fields, &facts.targets, &facts.executed, &facts.dropped}) {
+              &facts.fields, &facts.targets, &facts.executed, &facts.dropped, &facts.altered}) {
             for (auto& name : *names) narrow(name);
         }
         if (!facts.inner) return;

@@ -44,7 +44,7 @@ std::size_t bytes_of(const query_facts& facts)
         for (const auto* const names :
              {&statement.relations, &statement.functions, &statement.operators,
               &statement.cast_types, &statement.fields, &statement.symbols, &statement.targets,
-              &statement.executed, &statement.dropped}) {
+              &statement.executed, &statement.dropped, &statement.altered}) {
             total += names->capacity() * sizeof(std::string);
             for (const auto& name : *names) add(name);
         }

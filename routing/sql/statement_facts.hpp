@@ -260,7 +260,10 @@ struct statement_facts {
     /// The objects that it may change. Zero if no verdict depends on them.
     name_mask changed_names = all_names;
     std::vector<std::string> dropped;  ///< Relations; also the table of a plain CREATE INDEX.
-    std::string created;               ///< The relation that it creates, or its new name.
+    /// The relations that it empties, replaces or takes something from. "schema." stands for all of
+    /// a schema.
+    std::vector<std::string> altered;
+    std::string created;  ///< The relation that it creates, or its new name.
     /// Those names above in which a dot stands inside quotes, each with its schema. Sorted.
     std::vector<std::pair<std::string, std::string>> dotted_names;
     /// That it gives to set_config(), in lower case; empty: by a name that isn't written there.

@@ -5,6 +5,7 @@
 #include "routing/sql/kind_table.hpp"
 #include "routing/sql/statement_reader.hpp"
 #include "routing/sql/text_outline.hpp"
+#include "routing/sql/tree_alterations.hpp"
 
 #include <algorithm>
 #include <array>
@@ -359,6 +360,7 @@ void statement_reader::read(std::string_view type, const tree_object& node)
     classify(type, node);
     walk_statement(type, node);
     finish();
+    facts_.altered = altered_relations(type, node);
     if (facts_.utility != utility_kind::none && facts_.utility != utility_kind::unknown)
         finish_utility(type, node);
 }

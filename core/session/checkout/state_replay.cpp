@@ -44,6 +44,17 @@ bool is_standby_ready(const session_record& record, const transaction& transacti
     return link.isolation == link_isolation::read_committed;
 }
 
+/// Returns true if BEGIN on the standby would get the isolation level that the routing has assumed.
+/// A snapshot that was lost cannot be taken again.
+bool may_join_transaction(const routing::session_tracker& tracker, const server_link& link)
+{
+    if (!tracker.is_repeatable_read()) return link.isolation == link_isolation::read_committed;
+    if (tracker.has_standby_snapshot() || link.isolation == link_isolation::serializable)
+        return false;
+    return link.isolation == link_isolation::repeatable_read ||
+           tracker.modes().level == routing::isolation::repeatable_read;
+}
+
 /// Returns true if the primary must take a snapshot before the request changes the transaction's
 /// characteristics. PostgreSQL rejects that after the first query (25001), but the earlier queries
 /// ran elsewhere.
@@ -280,7 +291,7 @@ task<connection_readiness> replay_state(replay_access session, server_link& link
     const bool is_healthy = !link.is_broken() && link.ledger.is_idle();
     if (!is_known || !is_healthy)
         co_return is_healthy ? connection_readiness::not_shareable : connection_readiness::lost;
-    const bool may_join = link.isolation == link_isolation::read_committed;
+    const bool may_join = may_join_transaction(session.record().tracker, link);
     // A setting that fails on the standby keeps the rest of the transaction on the primary.
     if ((link.residue.has(residue::read_transaction) ||
          (session.transaction().status() != 'I' && may_join)) &&

@@ -107,7 +107,7 @@ void discard_rest_of_request(input_access session)
     session.stream().drop_rest();
     const bool has_rest = work.now.stop_sending();
     if (has_rest && !work.now.is_query()) return session.stream().drop_until_sync();
-    session.home().replies.ready_for_query(session.transaction().status());
+    add_ready(session.client(), session.stream(), session.transaction().status());
     session.client().send_replies();
 }
 

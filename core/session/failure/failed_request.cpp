@@ -59,7 +59,7 @@ void skip_request(refusal_access session, const unit& request)
         return;
     }
     session.stream().drop(total - request.bytes);
-    session.home().replies.ready_for_query(session.transaction().status());
+    add_ready(session.client(), session.stream(), session.transaction().status());
     client.send_replies();
 }
 

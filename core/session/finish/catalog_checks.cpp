@@ -3,6 +3,7 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/state_check.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/send/effect_checks.hpp"
@@ -97,7 +98,7 @@ task<> check_catalog(failure_access session, server_link* link)
     }
     if (has_changed) co_await note_catalog_written(session);
     end_writes(session.client(), effects, session.caching());
-    session.home().replies.ready_for_query(session.transaction().status());
+    add_ready(session.client(), session.stream(), session.transaction().status());
     if (session.work().now.commit_wait.is_holding())
         pass(session.client(), session.caching(), session.work(), session.home().replies.take());
     else

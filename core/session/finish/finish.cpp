@@ -45,7 +45,7 @@ task<bool> abort_on_primary(connection_access session)
     }
     if (transaction.status() == 'I') session.work().portals.close_all();
     if (!session.stream().drops_until_sync()) {
-        session.home().replies.ready_for_query(transaction.status());
+        add_ready(session.client(), session.stream(), transaction.status());
         session.client().send_replies();
     }
     co_return true;
@@ -171,6 +171,8 @@ bool finish_request(client& client, const transaction& transaction, unit_at_work
     }
     if (transaction.status() == 'I') {
         work.written.clear();
+        work.standby.clear();
+        work.altering.finish(true);
         // Close the portals of commands such as SHOW POOL_NODES, even if no server has answered the
         // request.
         if (result.outcome != answered) work.portals.forget(portal::local);

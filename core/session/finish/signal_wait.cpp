@@ -1,5 +1,6 @@
 #include "core/session/finish/signal_wait.hpp"
 
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/worker/session_census.hpp"
@@ -62,7 +63,7 @@ task<> wait_for_signals(failure_access session, server_link* link)
     const auto sent = std::exchange(work.process_ids->sent, {});
     for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
     if (work.now.awaits_catalog_check()) co_return;  // check_catalog() sends ReadyForQuery
-    session.home().replies.ready_for_query(session.transaction().status());
+    add_ready(session.client(), session.stream(), session.transaction().status());
     pass(session.client(), session.caching(), work, session.home().replies.take());
 }
 

@@ -6,7 +6,9 @@
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
+#include "core/session/route/standby_transactions.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
@@ -149,6 +151,8 @@ void update_portals(local_answer_access session, const cacheable_read& read)
     session.transaction().note_read_elsewhere();  // SET TRANSACTION must fail from now on
     work.reads.before_read(session.cluster().view->loss_count);
     work.reads.note_result();
+    if (session.client().settings->load_balance_driver_transactions)
+        note_tables(session, *read.facts, false);
     if (!read.statement) return;
     const auto bind = std::ranges::find(work.items, 'B', &request_message::type);
     work.portals.open_cached(bind->statement, read.arguments, session.lease().main_node());
@@ -207,7 +211,7 @@ cache_refusal check_session_cacheable(local_answer_access session, const cacheab
             return cache_refusal::in_transaction;
         const bool is_free = transaction.status() != 'E' && !transaction.may_have_written() &&
                              !record.tracker.traits().transaction_written;
-        if (!is_free || !is_read_committed(record, session.lease()))
+        if (!is_free || may_conflict(session) || !is_read_committed(record, session.lease()))
             return cache_refusal::in_transaction;
     }
     if (record.tracker.is_pinned() || session.pinning().has_state() ||
@@ -286,7 +290,7 @@ bool build_cached_reply(local_answer_access session, const cacheable_read& read,
         note_cached_types(session.client(), session.lease(), read, cached.description);
     update_portals(session, read);
     if (!session.transaction().is_in_request())
-        home.replies.ready_for_query(session.transaction().status());
+        add_ready(session.client(), session.stream(), session.transaction().status());
     return true;
 }
 

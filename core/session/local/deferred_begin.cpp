@@ -46,7 +46,7 @@ void answer_transaction_control(reply_access session, server_link& primary, cons
     complete_without_server(session, primary, statement.facts->first(), tag, status);
 
     add_completion(session.home(), session.record(), work, tag);
-    session.home().replies.ready_for_query(status);
+    add_ready(session.client(), session.stream(), status);
     client.send_replies();
     client.input.consume(request.bytes);
 }
@@ -74,7 +74,7 @@ void route_setting_to_standby(routing_access session, const unit& request, unit_
     const int node = session.work().way.read_node;
     if (route.choice.target != routing::target::primary || node == lease.main_node() ||
         !can_serve_reads(session.cluster(), lease, node) ||
-        !session.record().tracker.traits().transaction_shareable) {
+        !session.record().tracker.is_shareable() || session.record().tracker.is_repeatable_read()) {
         return;
     }
     const auto statement = sole_statement_of(session.client().unread(), session.work(), request);

@@ -10,6 +10,12 @@
 
 namespace pgtorii::core {
 
+/// Applications that connect for each request would never reach a fourth transaction.
+inline bool may_defer_begin(const client& client, const transaction& transaction)
+{
+    return transaction.has_ended_several() || client.settings->load_balance_driver_transactions;
+}
+
 /// Returns true if the request is a BEGIN that has been answered without sending it to `link`.
 bool defer_begin(reply_access session, server_link& link, const unit& request);
 

@@ -7,6 +7,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/local/local_answers.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/router.hpp"
 #include "protocol/client_messages.hpp"
@@ -216,7 +217,7 @@ task<request_outcome> answer_leading_command(connection_access session, const un
         co_return request_outcome::pending;
     client.log_received(client.input.bytes().first(next->total()));
     client.input.consume(next->total());
-    session.home().replies.ready_for_query(session.transaction().status());
+    add_ready(session.client(), session.stream(), session.transaction().status());
     client.send_replies();
     co_return request_outcome::answered_locally;
 }

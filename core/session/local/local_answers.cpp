@@ -3,6 +3,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/local/cached_reads.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/router.hpp"
@@ -175,7 +176,7 @@ void answer_locally(local_answer_access session, const unit& request, const cens
             if (item.type == 'C') close_locally(session, item);
         }
     }
-    out.ready_for_query(session.transaction().status());
+    add_ready(session.client(), session.stream(), session.transaction().status());
     session.client().send_replies();
     session.client().input.consume(request.bytes);
 }

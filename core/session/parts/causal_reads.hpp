@@ -31,7 +31,7 @@ public:
     /// the result.
     void publish(const write_set& written);
     /// Chooses the commits that the next read must see. These are the earlier commits of all
-    /// sessions in `global` mode, and after a setting that would keep the read on the primary
+    /// sessions in `global` mode, and in a transaction that would keep the read on the primary
     /// without causal reads. Otherwise the commits announced by notifications are added. Do not
     /// call it again after a wait, or later writes could delay the read. `ahead_bytes` is the size
     /// of a pipelined request.
@@ -43,7 +43,9 @@ public:
         const auto& board = client_.cluster().causal;
         const bool sees_all =
             settings.causal_reads == config::causality::global ||
-            (tracker.has_chosen_tenant() && !settings.load_balance_after_set_config);
+            (tracker.has_chosen_tenant() && !settings.load_balance_after_set_config) ||
+            (tracker.is_read_only_with_state() && settings.load_balance_driver_transactions) ||
+            (tracker.is_repeatable_read() && settings.load_balance_repeatable_read);
         ticket_ = sees_all ? board.last_ticket() : std::max(ticket_, board.notified_ticket());
     }
     /// Lets the requests that arrived together with the current one share its logical timestamp for

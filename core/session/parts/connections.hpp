@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/stage_access.hpp"
 #include "core/session/request/standby_error.hpp"
 
@@ -22,6 +23,31 @@ inline bool must_keep_connection(state_access session, const server_link& link)
 {
     return has_unmovable_state(session) ||
            (!session.lease().shares_connections() && link.residue.has(residue::names_by_code));
+}
+
+/// Returns the connection to the standby that has joined the transaction block, or null.
+inline server_link* joined_connection(const lease& lease)
+{
+    for (const auto& link : lease.links) {
+        if (link->residue.has(residue::read_transaction)) return link.get();
+    }
+    return nullptr;
+}
+
+/// Rolls back a standby's part of the transaction. The standby joins again at the next read.
+inline void leave_standby(session_home& home, const lease& lease, unit_at_work& work)
+{
+    auto* const standby = joined_connection(lease);
+    if (!standby || standby->ledger.awaits_sync()) return;
+    roll_back_on_standby(home, *standby);
+    work.portals.lose({.node = standby->node()});
+}
+
+/// Builds the ReadyForQuery that ends a request, unless pgtorii has inserted the request's Sync.
+inline void add_ready(const client& client, client_stream& stream, char status)
+{
+    if (stream.end_request(!client.last_sqlstate().empty()))
+        client.home.replies.ready_for_query(status);
 }
 
 /// Closes a server connection of the session, whose portals are then lost.

@@ -52,14 +52,16 @@ public:
     }
 
     /// Puts consumed bytes back in front. Views into the buffer end with it.
-    void prepend(std::span<const std::byte> earlier)
+    void prepend(std::span<const std::byte> earlier) { insert(0, earlier); }
+    /// Inserts bytes at an offset. Views into the buffer end with it.
+    void insert(std::size_t offset, std::span<const std::byte> added)
     {
-        if (earlier.empty()) return;
-        (void)prepare(size() + earlier.size() + 1);
-        auto* const first = data_.get() + begin_;
-        std::memmove(first + earlier.size(), first, size());
-        std::memcpy(first, earlier.data(), earlier.size());
-        commit(earlier.size());
+        if (added.empty()) return;
+        (void)prepare(size() + added.size() + 1);
+        auto* const first = data_.get() + begin_ + offset;
+        std::memmove(first + added.size(), first, size() - offset);
+        std::memcpy(first, added.data(), added.size());
+        commit(added.size());
     }
 
 private:

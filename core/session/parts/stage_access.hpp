@@ -20,6 +20,9 @@ using inspection_access =
 /// For finding requests in the client's input, or dropping them.
 using input_access =
     session_view<client, const transaction, const lease, client_stream, unit_at_work>;
+/// For splitting a request in the client's input.
+using batch_access = session_view<client, const session_record, const transaction, client_stream>;
+
 /// For waiting for the client, and measuring its idle time.
 using idle_access =
     session_view<client, const transaction, lease, idle_time, client_stream, unit_at_work>;
@@ -47,14 +50,15 @@ using state_check_access = session_view<client, session_record, transaction, lea
 using refusal_access = session_view<client, session_record, transaction, lease, const pinning,
                                     client_stream, pending_effects, cache_state, unit_at_work>;
 /// For aborting a transaction, or handling the loss of its server.
-using failure_access = session_view<client, session_record, transaction, lease, pinning,
-                                    pending_effects, cache_state, unit_at_work, reply_reader>;
+using failure_access =
+    session_view<client, session_record, transaction, lease, pinning, client_stream,
+                 pending_effects, cache_state, unit_at_work, reply_reader>;
 /// For sending the client's messages, and recording what they may do.
 using send_access = session_view<client, session_record, transaction, lease, pinning, client_stream,
                                  pending_effects, cache_state, unit_at_work>;
 /// For applying a server's replies to the session.
 using reply_access = session_view<client, session_record, transaction, lease, pinning, causal_reads,
-                                  const client_stream, pending_effects, cache_state, unit_at_work>;
+                                  client_stream, pending_effects, cache_state, unit_at_work>;
 /// For answering a request without a server.
 using local_answer_access =
     session_view<client, session_record, transaction, lease, const pinning, causal_reads,

@@ -176,7 +176,7 @@ public:
     /// Records the end of a transaction block, and whether it could have done without the primary.
     void end_block()
     {
-        if (!may_defer_begin()) ++ended_block_count_;
+        if (!has_ended_several()) ++ended_block_count_;
         constexpr int score_max = 24;
         const int change = has_read_elsewhere_ && !needs_primary_ ? 3 : -1;
         standby_score_ =
@@ -184,7 +184,7 @@ public:
         has_snapshot_ = has_read_elsewhere_ = false;
     }
     /// Returns true once the session has ended three transaction blocks.
-    bool may_defer_begin() const { return ended_block_count_ == 3; }
+    bool has_ended_several() const { return ended_block_count_ == 3; }
     /// Returns true after three transactions that did not need the primary, and while at least a
     /// quarter of the session's transactions are of that kind.
     bool expects_standby_only() const { return standby_score_ >= 9; }

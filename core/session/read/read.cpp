@@ -1,5 +1,6 @@
 #include "core/session/read/read.hpp"
 
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "protocol/message.hpp"
 
@@ -10,9 +11,6 @@ namespace pgtorii::core {
 using runtime::task;
 
 namespace {
-
-/// How long to wait for the next message of a request that the client writes in parts.
-constexpr std::chrono::milliseconds partial_request_wait{5};
 
 }  // namespace
 
@@ -35,7 +33,7 @@ unit read_request(input_access session)
         case drop: client.input.consume(next.bytes); break;
         case answer:
             client.input.consume(next.bytes);
-            session.home().replies.ready_for_query(session.transaction().status());
+            add_ready(session.client(), session.stream(), session.transaction().status());
             client.send_replies();
             if (!client.output.is_empty()) return {};
             break;
@@ -99,11 +97,11 @@ void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::u
     }
 }
 
-task<> wait_for_rest(idle_access session)
+task<> wait_for_rest(idle_access session, std::chrono::milliseconds limit)
 {
     auto& client = session.client();
     runtime::deadline pause{client.events, event_pause};
-    session.home().loop.arm(pause, partial_request_wait);
+    session.home().loop.arm(pause, limit);
     const auto events = co_await client.wait();
     client.note(events);
     note_idle(client, session.lease(), session.idle_time(), events);

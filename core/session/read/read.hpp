@@ -3,11 +3,15 @@
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/stage_access.hpp"
 
+#include <chrono>
 #include <cstdint>
 
 // The first stage: finds the next request in the client's input.
 
 namespace pgtorii::core {
+
+/// How long to wait for the next message of a request that the client writes in parts.
+inline constexpr std::chrono::milliseconds partial_request_wait{5};
 
 /// Returns the next request, as far as it has arrived, and reads from the client if necessary.
 /// Its type is `none` if the session must wait for more.
@@ -31,6 +35,7 @@ inline void note_idle(client& client, lease& lease, idle_time& idle_time, std::u
 
 /// Waits briefly for the rest of a request. If nothing arrives, the part received is served: the
 /// client may be waiting for a reply, since PostgreSQL reports an error at once.
-runtime::task<> wait_for_rest(idle_access session);
+runtime::task<> wait_for_rest(idle_access session,
+                              std::chrono::milliseconds limit = partial_request_wait);
 
 }  // namespace pgtorii::core

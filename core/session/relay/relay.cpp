@@ -9,6 +9,7 @@
 #include "core/session/relay/streaming.hpp"
 #include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/replies.hpp"
+#include "core/session/route/standby_transactions.hpp"
 #include "core/session/send/queued_requests.hpp"
 #include "core/session/send/send_ahead.hpp"
 
@@ -138,7 +139,8 @@ task<> relay(session_state& session, relay_state& state, const unit& request)
     always_assert(state.is_running());
     auto& work = *session.work;
     auto& link = *state.link;
-    if (!session.client.input.is_empty() || work.pipeline) [[unlikely]]
+    if ((!session.client.input.is_empty() || work.pipeline) && !session.stream.has_inserted_sync())
+        [[unlikely]]
         send_ahead(session, link, request);
     do {
         if (!pump_request(session, link)) return retry_after_loss(session, state, request);
@@ -150,6 +152,8 @@ task<> relay(session_state& session, relay_state& state, const unit& request)
         }
         if (session.transaction.status() != 'I' && link.node() != session.transaction.node())
             suspend_idle_timeout(session);
+        if (work.standby.is_idle() && link.node() == session.transaction.node())
+            leave_idle_standby(session);
         if (work.now.is_segmented()) return relay_segment(session, state);
         note_waiting(session, link);
     } while (forward_cancel(session, link));

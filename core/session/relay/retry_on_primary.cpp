@@ -83,7 +83,7 @@ void end_failed_retry(connection_access session, const unit& request,
         client.send_refusal();
     else if (!answer_refusal(session, request, messages))
         return;
-    session.home().replies.ready_for_query(session.transaction().status());
+    add_ready(session.client(), session.stream(), session.transaction().status());
     client.send_replies();
 }
 
@@ -106,6 +106,7 @@ task<server_link*> retry_on_primary(connection_access session, const unit& reque
     auto& work = session.work();
     auto& client = session.client();
     const auto messages = work.retry_buffer.begin_retry();
+    session.record().tracker.forget_standby_snapshot();
     if (auto* const standby = session.lease().connection_to(work.now.node())) {
         clean_up_standby(session, *standby);
         // The answers to later reads may be older than what the primary will show.

@@ -14,6 +14,7 @@
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
+#include "core/session/route/standby_transactions.hpp"
 #include "core/session/send/send.hpp"
 #include "protocol/message.hpp"
 
@@ -142,6 +143,15 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;
         if (client.is_over()) co_return nothing;
         if (!next_connection) {
+            co_await fail_segment(session, segment.is_whole);
+            co_return served_segment{};
+        }
+    }
+    if (may_conflict(session) && !link.ledger.is_skipping() && !link.ledger.is_copying_in() &&
+        conflict_of(session, segment, *next_connection)) {
+        // The error must not overtake the replies to earlier messages.
+        if (!co_await await_segment_replies(session, link)) co_return stopped;
+        if (refuse_conflict(session, segment, *next_connection)) {
             co_await fail_segment(session, segment.is_whole);
             co_return served_segment{};
         }

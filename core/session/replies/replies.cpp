@@ -336,7 +336,8 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
                                    session.home().figures.statement_time);
         else if (!work.timer.is_empty())
             note_ready(session.client(), work.timer);
-        return on_ready(session, link, *status);
+        return on_ready(session, link, *status) &&
+               session.stream().end_request(!session.client().last_sqlstate().empty());
     }
     case 'C':
         if (!is_internal_reply) on_completed(session, link, reply, body);

@@ -3,6 +3,7 @@
 #include "core/session/replies/loss.hpp"
 #include "core/session/request/standby_error.hpp"
 #include "core/session/route/remembered_writes.hpp"
+#include "core/session/route/standby_transactions.hpp"
 
 namespace pgtorii::core {
 
@@ -91,6 +92,7 @@ void report_standby_error(client& client, const session_record& record, unit_at_
         (record.tracker.is_read_only() && fields.routine == "PreventCommandIfReadOnly");
     if (would_fail_again) return;
     remember_refused(client, record, work, statement);
+    if (record.tracker.has_standby_snapshot()) remember_transaction(client, work);
     report_as_retryable(client, work, fields,
                         fmt::format("A standby refused the statement with SQLSTATE {}.",
                                     fields.sqlstate.value_or("")),

@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/loss.hpp"
@@ -97,8 +98,8 @@ void apply_effects(reply_access session, server_link& link, const routing::state
         work.now.has_ended_transaction = true;
         work.portals.forget_elsewhere(link.node());
         break;
-    // The rollback may have closed portals on this server, so treat them as unknown. Portals on a
-    // standby survive, because no read goes to a standby after a savepoint.
+    // The rollback may have closed portals on this server, so treat them as unknown. A standby
+    // closes its own when it replays the command.
     case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
     case statement_kind::cursor:
         note_cursor(session.home(), session.lease(), work, facts.name, tag);
@@ -157,6 +158,13 @@ void apply_effects(reply_access session, server_link& link, const routing::state
     if (facts.change != routing::setting_change::none)
         note_setting(session, facts.change, facts.name);
     record.settings.completed(facts, text, true);
+    if (routing::is_savepoint_command(facts) && record.tracker.is_shareable() &&
+        !record.settings.keep_savepoint_command(text))
+        record.tracker.keep_transaction();
+    // A standby that has joined before the first query has the former isolation level.
+    if (facts.begin_isolation != routing::isolation::unspecified &&
+        !session.transaction().has_read_elsewhere())
+        leave_standby(session.home(), session.lease(), work);
 }
 
 }  // namespace pgtorii::core

@@ -76,6 +76,13 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
     if (!outcome.has_ended && record.tracker.unit_may_commit() &&
         session.effects().catalog.may_have_changed()) [[unlikely]]
         session.cluster().note_possible_ddl(client.catalog());
+    if (outcome.has_ended) {
+        work.standby.clear();
+        // With more statements, the DDL may belong to the next transaction, or to an earlier one.
+        if (record.tracker.unit_is_single())
+            work.altering.finish(record.tracker.unit_may_commit() && !work.now.has_failed() &&
+                                 record.tracker.status() != 'E');
+    }
     const bool was_in_block = record.tracker.status() != 'I';
     record.tracker.ready(status);
     if (!was_in_block) session.transaction().begin_on(link.node());

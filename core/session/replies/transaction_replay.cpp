@@ -55,7 +55,7 @@ task<bool> replay_transaction(replay_access session, server_link& link)
     const bool begins = link.status == 'I';
     if (begins) link.transaction_settings = 0;
 
-    auto statements = record.settings.transaction_statements(link.transaction_settings);
+    auto statements = record.settings.transaction_statements(link.transaction_settings, is_standby);
     if (begins)
         statements.insert(statements.begin(), record.tracker.modes().begin_statement(is_standby));
     // The server parses a whole Query first, so after a change of syntax or encoding each statement

@@ -94,6 +94,21 @@ public:
     void drop_until_sync() { drops_until_sync_ = true; }
     bool drops_until_sync() const { return drops_until_sync_; }
 
+    /// Records that pgtorii has put a Sync into the input, to serve the start of a request by
+    /// itself.
+    void note_inserted_sync() { has_inserted_sync_ = true; }
+    bool has_inserted_sync() const { return has_inserted_sync_; }
+    /// Called for each ReadyForQuery. Returns false if it answers an inserted Sync, and so is not
+    /// for the client. After an error, the rest of the client's request is then discarded.
+    bool end_request(bool has_failed)
+    {
+        if (!has_inserted_sync_) [[likely]]
+            return true;
+        has_inserted_sync_ = false;
+        drops_until_sync_ = has_failed;
+        return false;
+    }
+
     /// Starts streaming a message of which `bytes` have yet to arrive.
     void begin_streaming(std::size_t bytes)
     {
@@ -116,6 +131,7 @@ private:
     std::uint32_t dropping_ = 0;
     std::uint32_t streaming_ = 0;
     bool drops_until_sync_ = false;
+    bool has_inserted_sync_ = false;
     /// The client has stopped sending in the middle of a request.
     bool has_client_paused_ = false;
 };

@@ -92,6 +92,8 @@ struct routing_state {
     /// The segment's reads need a standby that has replayed all commits before this causal ticket
     /// (a numbered moment).
     std::uint64_t needed_ticket = 0;
+    /// In a transaction block, the version of altered_tables when the segment was routed.
+    std::uint64_t tables_version = 0;
     int read_node = -1;                ///< The node that a load-balanced read would go to.
     bool has_end = true;               ///< The routed messages include the end of the request.
     bool has_chosen_node = false;      ///< A load balance node has been chosen for this request.

@@ -78,6 +78,8 @@ void unit_at_work::clear()
     pipeline.reset();
     names.clear();
     written.clear();
+    standby.clear();
+    altering.finish(true);
     retry_buffer.forget();
     timer.clear();
     judged = nullptr;

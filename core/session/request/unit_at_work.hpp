@@ -12,6 +12,7 @@
 #include "core/session/request/request_analysis.hpp"
 #include "core/session/request/request_progress.hpp"
 #include "core/session/request/retry_buffer.hpp"
+#include "core/session/request/standby_part.hpp"
 #include "core/session/request/write_set.hpp"
 #include "core/statistics/statement_timer.hpp"
 #include "protocol/pg_error.hpp"
@@ -91,10 +92,12 @@ struct unit_at_work {
     core::retry_buffer retry_buffer;
     own_work own;
     statement_timer timer;
-    // These three last as long as the transaction.
+    // These five last as long as the transaction.
     commit_tracker commit;
     read_history reads;
     write_set written;
+    standby_part standby;
+    altered_tables::change altering;
     // See session/replies/marked_replies.hpp.
     std::string held_results;
     std::string held_completion;      ///< A CommandComplete behind them.

@@ -266,13 +266,19 @@ bool waits_for_replay(routing_access session)
     const auto& settings = *session.client().settings;
     const auto& cluster = session.cluster();
     const auto& view = *cluster.view;
-    const bool has_explicit_timeout = settings.has_causal_reads_timeout;
-    if (!has_explicit_timeout && view.is_valid(view.primary)) {
-        const auto& primary = view.nodes[static_cast<std::size_t>(view.primary)];
-        if (primary.weight > 0 && !primary.is_closed && !primary.is_doubtful) return false;
-    }
     const auto lag = least_lag(session, false);
-    return lag && (has_explicit_timeout || *lag < settings.causal_reads_timeout);
+    if (!lag || settings.has_causal_reads_timeout) return lag.has_value();
+    const auto* const primary =
+        view.is_valid(view.primary) ? &view.nodes[static_cast<std::size_t>(view.primary)] : nullptr;
+    const bool primary_takes_reads =
+        primary && primary->weight > 0 && !primary->is_closed && !primary->is_doubtful;
+    // The first query of a REPEATABLE READ transaction needs all writes, and decides for all its
+    // reads.
+    if (!primary_takes_reads || session.record().tracker.is_repeatable_read())
+        return *lag < settings.causal_reads_timeout;
+    // A standby that keeps up has most likely replayed the commit, and only the next sample is
+    // missing.
+    return settings.load_balance_driver_transactions && *lag < settings.causal_reads_poll;
 }
 
 bool may_overflow_to(routing_access session, int node)

@@ -175,8 +175,15 @@ place read_segment(routing_access session, unit& request, bool& has_work)
 
 /// Gives each Execute that goes to the primary the routing reason of its Bind, for the statistics.
 /// A read that could be balanced follows the other statements of its request.
-void assign_execute_reasons(unit_at_work& work, bool is_first)
+void assign_execute_reasons(const client& client, unit_at_work& work, bool is_first)
 {
+    const auto first = std::ranges::find(work.items, 'E', &request_message::type);
+    const bool follows_begin =
+        first != work.items.end() && first->statement && first->statement->facts &&
+        first->statement->facts->first().kind == routing::statement_kind::begin;
+    const auto shared = follows_begin && !client.settings->load_balance_driver_transactions
+                            ? reason::transaction_batched
+                            : reason::multi_statement;
     const bool has_others = (!is_first && work.now.has_executed) ||
                             std::ranges::count(work.items, 'E', &request_message::type) > 1;
     const request_message* bind = nullptr;
@@ -184,7 +191,7 @@ void assign_execute_reasons(unit_at_work& work, bool is_first)
         if (item.type == 'B') bind = &item;
         if (item.type != 'E' || !bind || bind->portal_hash != item.portal_hash) continue;
         const bool follows = has_others && bind->reason == reason::read_balanced;
-        item.reason = follows ? reason::multi_statement : bind->reason;
+        item.reason = follows ? shared : bind->reason;
     }
 }
 
@@ -224,7 +231,7 @@ unit_route route_extended(routing_access session, unit& request)
         where.what = std::max(where.what, place::kind::main);
     for (auto at = work.items.rbegin(); at != work.items.rend() && at->type != 'E'; ++at)
         at->is_after_executes = true;
-    if (where.what == place::kind::main) assign_execute_reasons(work, is_first);
+    if (where.what == place::kind::main) assign_execute_reasons(session.client(), work, is_first);
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {

@@ -6,11 +6,8 @@
 
 namespace pgtorii::core {
 
-namespace {
-
-/// Hashes a statement's text without literals and comments, together with the database, the user
-/// and the settings that affect name resolution.
-std::uint64_t fingerprint(const client& client, const session_record& record, std::string_view sql)
+std::uint64_t statement_fingerprint(const client& client, const session_record& record,
+                                    std::string_view sql)
 {
     // Only the beginning of a longer Query is still known when a standby refuses it.
     if (sql.size() + protocol::frame_header::size >=
@@ -29,20 +26,18 @@ std::uint64_t fingerprint(const client& client, const session_record& record, st
     return std::hash<std::string>{}(key);
 }
 
-}  // namespace
-
 bool is_remembered_write(const client& client, const session_record& record, std::string_view sql)
 {
     auto& home = client.home;
     return !client.cluster().remembered_writes.is_empty() &&
-           client.cluster().remembered_writes.contains(fingerprint(client, record, sql),
+           client.cluster().remembered_writes.contains(statement_fingerprint(client, record, sql),
                                                        home.loop.now());
 }
 
 void remember_write(const client& client, const session_record& record, std::string_view sql)
 {
     client.cluster().remembered_writes.remember(
-        fingerprint(client, record, sql), client.home.loop.now(),
+        statement_fingerprint(client, record, sql), client.home.loop.now(),
         client.settings->repair_memory_expire,
         static_cast<std::size_t>(client.settings->repair_memory_size));
 }

@@ -4,6 +4,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/route/remembered_writes.hpp"
+#include "core/session/route/standby_transactions.hpp"
 #include "core/session/route/transaction_rules.hpp"
 #include "routing/catalog/code_summary.hpp"
 
@@ -25,6 +26,9 @@ std::uint64_t ticket_needed_by(routing_access session, const routing::query_fact
 {
     const auto& first = text.first();
     if (first.destination != routing::destination::balanced && !prepared) return 0;
+    // One snapshot serves all reads of the transaction, and the later ones are not known yet.
+    if (const auto& tracker = session.record().tracker; tracker.is_repeatable_read())
+        return tracker.has_standby_snapshot() ? 0 : session.causal().ticket();
     // The catalog's list of tables does not cover the arguments of EXECUTE, or a query that is
     // given as a string.
     const auto& run = prepared ? routing::content_of(prepared)->first() : first;
@@ -47,6 +51,12 @@ bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
     case routing::statement_kind::deallocate: return true;
     default: return false;
     }
+}
+
+void ask_for_altered(analysis_access session, const routing::query_facts& ddl)
+{
+    const auto query = query_for_altered(session.client(), ddl);
+    if (query && lacks_facts(session, query)) session.work().question = query;
 }
 
 routing::session_traits traits_for(routing_access session, const routing::query_facts_ptr& facts,
@@ -83,7 +93,10 @@ routing::session_traits traits_for(routing_access session, const routing::query_
         traits.database = session.client().database();
         traits.now = home.loop.now();
     }
-    if (traits.in_transaction) add_transaction_traits(session, sql, is_extended, traits);
+    if (traits.in_transaction) {
+        add_transaction_traits(session, sql, is_extended, traits);
+        add_standby_traits(session, facts, sql, traits);
+    }
     return traits;
 }
 
@@ -124,6 +137,8 @@ routing::decision decide_route(routing_access session, const routing::query_fact
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
             session.work().question = content;
+        else if (session.client().settings->load_balance_driver_transactions)
+            ask_for_altered(session, *facts);
     }
     return decided;
 }

@@ -49,13 +49,16 @@ routing::reason bind_route_reason(analysis_access session, const request_message
 {
     using enum routing::reason;
     const auto& client = session.client();
+    if (session.record().tracker.is_repeatable_read())
+        return read_balanced;  // one server has it all
     if (session.transaction().status() != 'I')
         return may_have_time_parameter(client, bind) ? transaction_time : read_balanced;
     // One server runs all statements that arrive together.
     if (has_end && !(session.transaction().is_in_request() && session.work().now.has_executed))
         return read_balanced;
     if (!has_end && !client.settings->load_balance_read_write_transactions)
-        return transaction_may_write;
+        return client.settings->load_balance_driver_transactions ? transaction_may_write
+                                                                 : transaction_batched;
     const auto& facts = bind.statement->facts;
     const auto prepared = prepared_facts(session.record(), *facts);
     routing::session_traits traits;

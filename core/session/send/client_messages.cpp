@@ -17,6 +17,7 @@
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/route/router.hpp"
+#include "core/session/route/standby_transactions.hpp"
 #include "core/session/send/commit_marks.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
@@ -243,13 +244,15 @@ void note_sent(send_access session, server_link& link, const routing::query_fact
     const bool is_main = link.node() == session.lease().main_node();
     if (work.commit.is_enabled())
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
+    if (session.client().settings->load_balance_driver_transactions)
+        note_tables(session, facts, is_main);
     const bool is_plain =
         facts->is_plain_read && !session.cluster().cache &&
         !session.effects().facts_may_be_stale() &&
         (facts.get() == work.way.plain_read ||
          (!work.pipeline && routing::is_plain_read(*facts, catalog_of(session, facts, nullptr))));
     if (is_plain) {
-        session.record().tracker.sent_plain_read();
+        session.record().tracker.sent_plain_read(!is_main);
         link.judged_names.add(routing::all_names);
         if (session.record().tracker.unit_writes()) work.retry_buffer.forbid_retry_on_primary();
         if (is_main)
@@ -447,7 +450,10 @@ void note_message_sent(send_access session, server_link& link, const request_mes
     if (is_on_standby && item.statement && item.statement->facts &&
         takes_snapshot(item.statement->facts->first())) {
         session.transaction().note_read_elsewhere();
+        session.record().tracker.note_snapshot(true);
     }
+    if (is_on_standby && (item.type == 'B' || item.type == 'E') && item.name_bytes == 0)
+        work.standby.note_unnamed_portal(item.type == 'B' || item.max_rows != 0);
     const bool is_timed = item.type == 'P' || item.type == 'B' || item.type == 'E';
     if (is_timed && times_statements(session.client()) && !link.ledger.is_skipping())
         time_message(session.client(), session.record(), work, item, link.node(),

@@ -1,5 +1,6 @@
 #include "core/session/send/send.hpp"
 
+#include "core/base/time_limits.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_replay.hpp"
@@ -59,6 +60,15 @@ void save_for_retry(pinning_access session, const server_link& link, const unit&
         work.retry_buffer.save_request(bytes, is_main);
 }
 
+/// Starts the time after which leave_idle_standby() may act.
+void note_standby_use(client& client, unit_at_work& work)
+{
+    if (!client.settings->load_balance_driver_transactions) return;
+    if (work.items.empty() || work.way.is_single_statement) work.standby.note_unnamed_portal(false);
+    client.home.loop.arm(work.standby.restart_idle_limit(client.events, event_deferred),
+                         fixed_limits.idle_standby);
+}
+
 /// Returns true if a request that has been sent in a transaction can be run again elsewhere.
 bool may_retry_in_transaction(inspection_access session, const unit& request)
 {
@@ -105,6 +115,9 @@ void begin_sending(send_access session, const server_link& link, const unit& req
 {
     session.transaction().forget_ended_reads();
     enter_request(session.work());
+    session.work().now.has_earlier_snapshot = session.record().tracker.has_standby_snapshot();
+    if (link.residue.has(residue::read_transaction))
+        note_standby_use(session.client(), session.work());
     session.work().reads.before_read(session.cluster().view->loss_count);
     save_for_retry(session, link, request, bytes);
 }
@@ -113,6 +126,7 @@ void save_for_retry_in_transaction(send_access session, const server_link& link,
                                    const unit& request, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
+    if (work.now.has_earlier_snapshot) return;
     const bool may_move = link.node() != session.lease().main_node() &&
                           work.way.reason != routing::reason::portal_place;
     if (may_move ? is_small_request(session.client(), work, request)
@@ -159,12 +173,13 @@ void send_request(send_access session, server_link& link, const unit& request)
         work.portals.place(link.node());
         send_extended(session, link, bytes);
         // On the primary the rest of the request can be streamed, unless it may use portals on
-        // other nodes.
+        // other nodes, or conflict with what the transaction has read there.
         if (work.now.is_open_ended()) {
             work.now.awaits_bind = is_new && session.cluster().cache && only_describes(work.items);
             work.now.continue_in_segments(
                 request.is_whole &&
                 (work.now.awaits_bind || link.node() != lease.main_node() ||
+                 work.standby.has_reads() || session.record().tracker.has_standby_snapshot() ||
                  (lease.links.size() > 1 && work.portals.has_on_other_nodes(lease.main_node()))));
         }
     }

@@ -11,6 +11,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/request/pipeline.hpp"
 #include "core/session/route/route.hpp"
+#include "core/session/route/standby_transactions.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
@@ -121,8 +122,12 @@ void note_pipelined(local_answer_access session, const routing::statement_facts&
     if ((effect == commit || effect == rollback) &&
         (session.record().settings.has_uncommitted() || session.effects().may_have_temporary()))
         pipeline.close();
+    const auto highest_level =
+        statement.begin_read_only && session.client().rules()->balances_repeatable_read()
+            ? routing::isolation::repeatable_read
+            : routing::isolation::read_committed;
     const bool begins_on_primary =
-        effect == begin && (statement.begin_isolation > routing::isolation::read_committed ||
+        effect == begin && (statement.begin_isolation > highest_level ||
                             (!statement.begin_read_only &&
                              !session.client().settings->load_balance_read_write_transactions));
     pipeline.note_sent(effect, replaces_unnamed, effect == write || begins_on_primary);
@@ -276,6 +281,7 @@ bool examine_next(local_answer_access session, server_link& link, const unit& re
         if (!pipeline.forces_primary_reads()) return false;
         next.choice = {routing::target::primary, routing::reason::multi_statement};
     }
+    if (may_conflict(session) && conflict_of(session, request, link)) return false;
     work.way.reason = next.choice.reason;
 
     auto found = pipelined_effects(session, is_main);

@@ -34,7 +34,7 @@ public:
     /// Starts a transaction whose BEGIN pgtorii answers itself, and has not sent to a server yet.
     void defer_begin()
     {
-        while (!session.transaction.may_defer_begin()) {
+        while (!session.transaction.has_ended_several()) {
             begin_transaction();
             serve("COMMIT", completion_reply("COMMIT"));
         }

@@ -55,6 +55,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.reads_computed_setting);
     all += "|" + facts.created + "|" + std::to_string(facts.changed_names);
     for (const auto& name : facts.dropped) all += "|d " + name;
+    for (const auto& name : facts.altered) all += "|a " + name;
     add(facts.copies_table);
     add(facts.changes_default_isolation);
     add(facts.begin_isolation);

@@ -1,0 +1,34 @@
+#include "core/session/request/standby_part.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+void standby_part::note_read(table_names tables, std::uint64_t version)
+{
+    if (tables.empty()) return;
+    if (!has_reads()) oldest_read_ = version;
+    for (const auto& each : tables) tables_.try_emplace(each, version);
+}
+
+void standby_part::note_locked(table_names tables)
+{
+    for (const auto& each : tables) tables_.insert_or_assign(each, locked);
+}
+
+const std::string* standby_part::find_altered(table_names used, const altered_tables& altered,
+                                              const altered_tables::change& own) const
+{
+    for (const auto& [table, version] : tables_) {
+        if (version == locked || !altered.has_any_since(version)) continue;
+        const auto is_same = [&read = table](const std::string& each) {
+            return may_be_same_table(each, read);
+        };
+        if (std::ranges::any_of(used, is_same) && !own.contains(table) &&
+            altered.has_since(table, version))
+            return &table;
+    }
+    return nullptr;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,72 @@
+#pragma once
+
+#include "core/catalog/altered_tables.hpp"
+#include "core/runtime/loop/deadlines.hpp"
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+namespace pgtorii::core {
+
+/// Records what a transaction has read on a standby or from the query cache, where it has taken no
+/// lock on the primary. No I/O.
+class standby_part {
+public:
+    using table_names = std::span<const std::string>;
+
+    /// Forgets the transaction.
+    void clear()
+    {
+        if (!tables_.empty()) tables_.clear();
+        oldest_read_ = 0;
+        first_query_ = 0;
+        has_unfinished_portal_ = false;
+        idle_limit_.reset();
+    }
+
+    /// Records a read that was routed when altered_tables had this version.
+    void note_read(table_names tables, std::uint64_t version);
+    /// Records a statement on the primary, whose locks make DDL wait from now on.
+    void note_locked(table_names tables);
+    bool has_reads() const { return oldest_read_ != 0; }
+    /// Returns false if find_altered() would find nothing for any table.
+    bool may_be_outdated(const altered_tables& altered) const
+    {
+        return has_reads() && altered.has_any_since(oldest_read_);
+    }
+    /// Returns one of `used` that another transaction has altered since it was read, or null.
+    const std::string* find_altered(table_names used, const altered_tables& altered,
+                                    const altered_tables::change& own) const;
+
+    /// The fingerprint of the query that takes the snapshot of a REPEATABLE READ transaction.
+    std::uint64_t first_query() const { return first_query_; }
+    void note_first_query(std::uint64_t fingerprint) { first_query_ = fingerprint; }
+
+    /// Records whether the unnamed portal may have rows left.
+    void note_unnamed_portal(bool is_unfinished) { has_unfinished_portal_ = is_unfinished; }
+    bool has_unfinished_portal() const { return has_unfinished_portal_; }
+
+    /// Returns a new deadline, which the caller arms at each use of the standby.
+    runtime::deadline& restart_idle_limit(runtime::event_set& events, std::uint32_t event)
+    {
+        return idle_limit_.emplace(events, event);
+    }
+    bool is_idle() const { return idle_limit_ && idle_limit_->has_passed(); }
+
+private:
+    /// Stands for the version of a table that is locked on the primary.
+    static constexpr std::uint64_t locked = 0;
+
+    std::map<std::string, std::uint64_t, std::less<>> tables_;  // the versions of their first reads
+    std::uint64_t oldest_read_ = 0;
+    std::uint64_t first_query_ = 0;
+    std::optional<runtime::deadline> idle_limit_;
+    bool has_unfinished_portal_ = false;
+};
+
+}  // namespace pgtorii::core

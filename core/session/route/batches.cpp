@@ -1,0 +1,136 @@
+#include "core/session/route/batches.hpp"
+
+#include "core/session/analyze/request_outline.hpp"
+#include "core/settings/setting_kinds.hpp"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+
+namespace pgtorii::core {
+
+namespace {
+
+enum class batch_role : std::uint8_t { prelude, read, other };
+
+/// The server reports these settings at a Sync, so an inserted one would show values that are
+/// undone before the client's own. Drivers refuse some.
+bool is_reported_setting(std::string_view name)
+{
+    return affects_parsing(name) || name == "application_name";
+}
+
+batch_role role_in_batch(const request_outline::entry& entry)
+{
+    using enum routing::statement_kind;
+    if (!entry.facts) return entry.long_text.empty() ? batch_role::other : batch_role::read;
+    if (entry.facts->is_multi()) return batch_role::other;
+    const auto& statement = entry.facts->first();
+    if (statement.kind == begin || statement.kind == set_transaction ||
+        routing::is_savepoint_command(statement) ||
+        (statement.kind == set && !is_reported_setting(statement.name)) ||
+        routing::is_set_by_select(statement) || entry.facts->if_assigned)
+        return batch_role::prelude;
+    const bool is_read =
+        statement.destination == routing::destination::balanced || statement.kind == execute;
+    return is_read ? batch_role::read : batch_role::other;
+}
+
+/// Returns false for the usual request, whose only Execute is followed by its Sync.
+bool continues_after_execute(std::span<const std::byte> messages)
+{
+    while (const auto message = protocol::whole_message(messages)) {
+        messages = messages.subspan(message->whole.size());
+        if (message->type == 'S') return false;
+        if (message->type != 'E') continue;
+        const auto next = protocol::peek_header(messages);
+        return !next || next->type != 'S';
+    }
+    return false;
+}
+
+bool has_standbys(const client& client)
+{
+    return client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1;
+}
+
+/// Returns true if reads may go to a standby once the request's first statement has run.
+bool may_read_after(batch_access session, const request_outline::entry& first)
+{
+    const auto& rules = *session.client().rules();
+    const auto traits = session.record().tracker.traits();
+    if (session.transaction().status() == 'T') {
+        const bool sets_savepoint =
+            first.facts && routing::is_savepoint_command(first.facts->first());
+        // SET TRANSACTION may still make the transaction READ ONLY.
+        const bool sets_modes =
+            first.facts && first.facts->first().kind == routing::statement_kind::set_transaction;
+        return sets_modes || (routing::may_share_transaction(traits, rules) &&
+                              (!sets_savepoint || traits.transaction_read_only));
+    }
+    if (session.transaction().status() != 'I' || !first.facts || traits.session_pinned)
+        return false;
+    const auto& begin = first.facts->first();
+    const auto level = begin.begin_isolation == routing::isolation::unspecified
+                           ? traits.default_isolation
+                           : begin.begin_isolation;
+    return begin.kind == routing::statement_kind::begin &&
+           level != routing::isolation::serializable &&
+           (level != routing::isolation::repeatable_read || rules.balances_repeatable_read());
+}
+
+/// Returns the length of the part that is to be served by itself, or nullopt.
+std::optional<std::size_t> find_split(batch_access session)
+{
+    request_outline outline{session.client(), session.record(), session.client().unread()};
+    const auto first = outline.next_executed();
+    const auto role = first ? role_in_batch(*first) : batch_role::other;
+    if (role == batch_role::other || !may_read_after(session, *first)) return std::nullopt;
+    auto length = outline.offset();
+    while (const auto entry = outline.next_executed()) {
+        const auto next = role_in_batch(*entry);
+        if (next != role)
+            return role == batch_role::read || next == batch_role::read ? std::optional{length}
+                                                                        : std::nullopt;
+        if (role == batch_role::read) length = outline.offset();
+    }
+    // A read may still come after a prelude, and anything may have begun after a read.
+    const bool has_more = outline.offset() > length + protocol::frame_header::size;
+    return !outline.has_ended() && (role == batch_role::prelude || has_more) ? std::optional{length}
+                                                                             : std::nullopt;
+}
+
+}  // namespace
+
+void split_batch(batch_access session, unit& request)
+{
+    auto& client = session.client();
+    if (!continues_after_execute(client.unread().first(request.bytes)) || !has_standbys(client) ||
+        session.stream().has_inserted_sync())
+        return;
+    const auto length = find_split(session);
+    if (!length || *length > request.bytes) return;
+    constexpr std::array sync{std::byte{'S'}, std::byte{0}, std::byte{0}, std::byte{0},
+                              std::byte{4}};
+    // The Sync does the work of a Flush, which alone would tie the next part to the primary.
+    const auto next = protocol::whole_message(client.unread().subspan(*length));
+    if (next && next->type == 'H' && next->body.empty())
+        std::ranges::copy(sync, client.input.bytes().subspan(*length).begin());
+    else
+        client.input.insert(*length, sync);
+    session.stream().note_inserted_sync();
+    request = {.type = unit::kind::extended, .bytes = *length + sync.size()};
+}
+
+bool may_await_sync(inspection_access session)
+{
+    const auto& client = session.client();
+    if (!client.settings->load_balance_driver_transactions) return false;
+    request_outline outline{client, session.record(), client.unread()};
+    while (const auto entry = outline.next()) {
+        if (role_in_batch(*entry) == batch_role::other) return false;
+    }
+    return true;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,47 @@
+#pragma once
+
+#include "core/session/parts/stage_access.hpp"
+
+#include <optional>
+#include <string_view>
+
+// Protects a transaction block that reads on a standby. pgtorii imitates neither the snapshot nor
+// the locks of a single server: where one of them would have mattered, the transaction gets 40001.
+
+namespace pgtorii::core {
+
+/// Returns a query whose catalog facts describe the relations that DDL alters, or null.
+routing::query_facts_ptr query_for_altered(const client& client, const routing::query_facts& ddl);
+
+/// Adds the routing inputs that depend on other transactions.
+void add_standby_traits(analysis_access session, const routing::query_facts_ptr& facts,
+                        std::string_view sql, routing::session_traits& traits);
+
+/// Records the tables of a statement that is sent to a server, or answered from the query cache,
+/// for load_balance_driver_transactions.
+void note_tables(analysis_access session, const routing::query_facts_ptr& facts,
+                 bool is_on_primary);
+
+/// Returns false if conflict_of() would find nothing, whatever the request.
+inline bool may_conflict(inspection_access session)
+{
+    return session.record().tracker.has_standby_snapshot() ||
+           (session.work().standby.has_reads() &&
+            session.work().standby.may_be_outdated(session.client().catalog().altered_tables));
+}
+/// Returns the error for an analyzed request or segment that must not run on `link`: its snapshot
+/// is on another server, or it uses a table that has been altered since the transaction read it.
+std::optional<protocol::pg_error> conflict_of(analysis_access session, const unit& request,
+                                              const server_link& link);
+/// Returns true if the request has a conflict, and gives the client that refusal.
+bool refuse_conflict(routing_access session, const unit& request, const server_link& link);
+
+/// Keeps later transactions on the primary if they begin like this one, whose snapshot is on a
+/// standby.
+void remember_transaction(const client& client, const unit_at_work& work);
+
+/// Rolls back the transaction's part on a standby that it has not used for a while, because its
+/// locks hold up replay. A snapshot or a portal keeps it.
+void leave_idle_standby(analysis_access session);
+
+}  // namespace pgtorii::core

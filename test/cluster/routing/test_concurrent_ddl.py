@@ -1,0 +1,168 @@
+"""A read on a standby holds no lock on the primary. With load_balance_driver_transactions, its transaction gets 40001
+if it uses the table again after DDL that a single server would have delayed."""
+
+import contextlib
+import itertools
+
+import harness
+import wire
+from gate import Gate
+from test_driver_transactions import SETTINGS, batch, messages, ports
+from test_pipelines import MODES
+
+STANDBYS = 1
+OBJECTS = """
+    DROP SCHEMA IF EXISTS app, tenant CASCADE; CREATE SCHEMA app; CREATE SCHEMA tenant;
+    CREATE TABLE app.parent (i int PRIMARY KEY); INSERT INTO app.parent VALUES (1);
+    CREATE TABLE app.t (i int REFERENCES app.parent, j int); INSERT INTO app.t VALUES (1, 1);
+    CREATE TABLE app.other (i int); CREATE TABLE tenant.t (i int, j int);
+    CREATE VIEW app.v AS SELECT i FROM app.t; CREATE MATERIALIZED VIEW app.m AS SELECT 1 AS i;
+    CREATE UNIQUE INDEX ON app.m (i);
+    CREATE TABLE app.p (i int, j int) PARTITION BY LIST (i); CREATE TABLE app.p1 PARTITION OF app.p DEFAULT;
+    CREATE FUNCTION app.wipe() RETURNS void LANGUAGE sql AS 'TRUNCATE app.t'"""
+
+
+def read(table: str = "t") -> str:
+    return f"SELECT current_setting('port'), count(*) FROM {table}"
+
+
+@contextlib.contextmanager
+def clients_of(cluster, **settings):
+    """Yields a reader and an administrator."""
+    defaults = {"causal_reads_timeout": "60s", "limits": {"idle_standby": 1}}
+    with (Gate(cluster, **SETTINGS | defaults | settings) as gate, gate.wire() as reader, gate.wire() as admin):
+        for each in (reader, admin):
+            each.query("SET search_path = app")
+        yield reader, admin
+
+
+def read_on_standby(cluster, reader, admin, table: str = "t") -> None:
+    """Creates the tables again, and begins a transaction that reads one."""
+    assert admin.query(OBJECTS).error is None
+    assert ports(reader.ask(batch("BEGIN", read(table)))) == [cluster.standbys[0].port]
+
+
+def test_a_table_that_was_emptied_replaced_or_altered_cannot_be_used_again(cluster):
+    cases = [("t", each) for each in (
+        "TRUNCATE t", "TRUNCATE parent CASCADE", "SELECT wipe()", "ALTER TABLE t DROP j", "DROP TABLE t CASCADE",
+        "ALTER TABLE app.t ALTER j TYPE text", "ALTER TABLE t RENAME j TO k", "DROP SCHEMA app CASCADE",
+        "ALTER TABLE t RENAME TO old; CREATE TABLE t (i int, j int)", "DO 'BEGIN ALTER TABLE t DROP j; END'")]
+    cases += [("v", "TRUNCATE t"), ("v", "CREATE OR REPLACE VIEW v AS SELECT 2 AS i"),
+              ("m", "REFRESH MATERIALIZED VIEW m"), ("p", "TRUNCATE p1"), ("p1", "ALTER TABLE p DROP j")]
+    for mode in MODES:
+        with clients_of(cluster, pool_mode=mode) as (reader, admin):
+            for table, ddl in cases:
+                read_on_standby(cluster, reader, admin, table)
+                assert admin.query(ddl).error is None, ddl
+                assert reader.query("SELECT 1").error is None, ddl
+                answer = reader.query(read(table))
+                assert (answer.error and answer.error["C"], answer.status) == ("40001", "E"), ddl
+                assert reader.query("COMMIT").tags == ["ROLLBACK"]
+
+
+def test_every_framing_gets_the_error(cluster):
+    update, insert = "UPDATE t SET j = 2", "INSERT INTO other VALUES (1)"
+    framings = ([wire.query(update)], [wire.ask(update)], [batch(insert, update)], [wire.query(f"{insert}; {update}")],
+                [b"".join(messages(insert)) + wire.FLUSH + wire.ask(update)], [wire.ask(insert), wire.ask(update)])
+    with clients_of(cluster) as (reader, admin):
+        for requests in framings:
+            read_on_standby(cluster, reader, admin)
+            admin.query("ALTER TABLE t DROP j")
+            reader.send(*requests)
+            answer = [reader.answer() for _ in requests][-1]
+            assert (answer.error["C"], answer.status) == ("40001", "E"), requests
+            reader.query("ROLLBACK")
+
+
+def test_a_cached_result_counts_as_a_read_on_a_standby(cluster):
+    with clients_of(cluster, memory_cache_enabled="on") as (reader, admin):
+        admin.query(OBJECTS)
+        for each in ("TABLE t", "TABLE t", "BEGIN", "TABLE t"):
+            reader.query(each)
+        for each in ("TRUNCATE t", "TABLE t"):
+            admin.query(each)
+        assert reader.query("TABLE t").error["C"] == "40001"
+
+
+def test_other_ddl_gives_no_error(cluster):
+    harmless = ("ALTER TABLE t ADD k int", "ALTER TABLE t ADD k float DEFAULT random()", "CREATE INDEX ON t (j)",
+                "ALTER TABLE t ADD CHECK (j > 0), ALTER j SET NOT NULL, ALTER j SET DEFAULT 1", "VACUUM FULL t",
+                "CREATE TABLE more (i int REFERENCES parent)", "DO 'BEGIN ALTER TABLE t ADD k int; END'",
+                "TRUNCATE other", "DROP VIEW v", "TRUNCATE tenant.t", "REFRESH MATERIALIZED VIEW CONCURRENTLY m",
+                "BEGIN|TRUNCATE t|ROLLBACK", "SET search_path = tenant|ALTER TABLE t DROP j|SET search_path = app")
+    with clients_of(cluster) as (reader, admin):
+        for ddl in harmless:
+            read_on_standby(cluster, reader, admin)
+            reader.query("TABLE m")
+            for each in ddl.split("|"):
+                assert admin.query(each).error is None, each
+            for each in (read(), "TABLE m", "UPDATE t SET j = 2", "COMMIT"):
+                assert reader.query(each).error is None, ddl
+
+
+def test_a_transaction_may_alter_what_it_has_read(cluster):
+    with clients_of(cluster) as (reader, admin):
+        read_on_standby(cluster, reader, admin)
+        for each in ("ALTER TABLE t DROP j", "TRUNCATE t", "INSERT INTO t VALUES (1)", read(), "COMMIT"):
+            assert reader.query(each).error is None, each
+
+
+def test_ddl_that_waits_for_the_transaction_gives_it_no_error(cluster):
+    with clients_of(cluster) as (reader, admin):
+        read_on_standby(cluster, reader, admin)
+        reader.query("UPDATE t SET j = 2")
+        admin.send(wire.query("TRUNCATE t"))
+        cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
+        assert reader.query("SELECT j FROM t").one == "2"
+        reader.query("COMMIT")
+        assert admin.answer().error is None
+
+
+def test_a_first_read_waits_for_ddl_on_the_primary(cluster):
+    with clients_of(cluster) as (reader, admin):
+        for each in (OBJECTS, read(), "BEGIN", "TRUNCATE t"):
+            admin.query(each)
+        reader.send(batch("BEGIN", read()))
+        cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
+        admin.query("COMMIT")
+        assert [each.rows[0][1] for each in (reader.answer(), reader.query(read()))] == ["0", "0"]
+
+
+def test_without_the_parameter_there_is_no_error(cluster):
+    with clients_of(cluster, load_balance_driver_transactions=None, causal_reads_timeout="10ms") as (reader, admin):
+        admin.query(OBJECTS)
+        harness.wait_until(lambda: ports(reader.query(read())) == [cluster.standbys[0].port], "the standby is current")
+        for client, sql in ((reader, "BEGIN"), (reader, read()), (admin, "TRUNCATE t"), (reader, "UPDATE t SET j = 2")):
+            assert client.query(sql).error is None
+
+
+def test_a_transaction_that_does_not_use_its_standby_lets_it_replay():
+    with harness.Cluster(1) as cluster:
+        standby = cluster.standbys[0]
+        standby.set("max_standby_streaming_delay", "-1")
+        for mode, waits_on_primary in itertools.product(MODES, (False, True)):
+            with (clients_of(cluster, pool_mode=mode, limits={"idle_standby": 300}) as (reader, admin),
+                  cluster.primary.session() as holder):
+                read_on_standby(cluster, reader, admin)
+                holder.run("SELECT pg_advisory_lock(1)")
+                if waits_on_primary:
+                    reader.send(wire.query("SELECT pg_advisory_xact_lock(1)"))
+                admin.query("ALTER TABLE t ADD k int")
+                cluster.wait_for_replay()
+                holder.run("SELECT pg_advisory_unlock(1)")
+                if waits_on_primary:
+                    assert reader.answer().error is None
+                else:
+                    assert ports(reader.query(read())) == [standby.port]
+                assert reader.query("COMMIT").tags == ["COMMIT"]
+
+
+def test_an_open_portal_keeps_its_standby(cluster):
+    rows = "SELECT current_setting('port') FROM t, generate_series(1, 9)"
+    with clients_of(cluster) as (reader, admin):
+        for portal in ("", "named"):
+            read_on_standby(cluster, reader, admin)
+            reader.ask(wire.parse(rows), wire.bind(portal=portal), wire.execute(portal, 1), wire.SYNC)
+            admin.query("SELECT pg_sleep(0.05)")
+            assert len(ports(reader.ask(wire.execute(portal), wire.SYNC))) == 8
+            reader.query("COMMIT")

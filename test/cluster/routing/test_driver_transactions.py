@@ -1,0 +1,167 @@
+"""With load_balance_driver_transactions, a read's route does not depend on how the driver packs and times messages."""
+
+import contextlib
+import itertools
+import signal
+import time
+
+import harness
+import wire
+from gate import Gate
+from test_causal import paused
+from test_pipelines import MODES
+from wire import FLUSH, SYNC, bind, describe_portal, execute, parse
+
+STANDBYS = 1
+READ = "SELECT current_setting('port'), count(*) FROM t"
+SETTINGS = {"load_balance_driver_transactions": "on", "causal_reads": "global"}
+
+
+def prepare(cluster):
+    cluster.run("CREATE TABLE t (i int); CREATE TABLE counter AS SELECT 0 AS n")
+
+
+def messages(sql: str) -> list[bytes]:
+    return [parse(sql), bind(), describe_portal(), execute()]
+
+
+def batch(*statements: str) -> bytes:
+    """Returns the statements before one Sync, as pgjdbc sends BEGIN and the first query."""
+    return b"".join(b"".join(messages(each)) for each in statements) + SYNC
+
+
+def ports(answer: wire.Answer) -> list[int]:
+    assert answer.error is None, answer.error
+    return [int(row[0]) for row in answer.rows]
+
+
+@contextlib.contextmanager
+def client_of(cluster, **settings):
+    """Yields a client whose reads go to the standby."""
+    with Gate(cluster, **SETTINGS | settings) as gate, gate.wire() as client:
+        harness.wait_until(lambda: ports(client.query(READ)) == [cluster.standbys[0].port], "the standby is current")
+        yield client
+
+
+def test_reads_that_come_in_one_batch_with_begin_are_balanced(cluster):
+    standby = cluster.standbys[0].port
+    for mode, defers in itertools.product(MODES, ("on", "off")):
+        with client_of(cluster, pool_mode=mode, defer_begin=defers) as client:
+            for begin in ("BEGIN", "BEGIN READ ONLY", "START TRANSACTION ISOLATION LEVEL READ COMMITTED"):
+                assert ports(client.ask(batch(begin, READ))) == [standby]
+                assert ports(client.ask(batch(READ))) == [standby]
+                assert ports(client.ask(batch(READ, READ, "COMMIT"))) == [standby, standby]
+                assert ports(client.ask(batch(begin, READ, "ROLLBACK"))) == [standby]
+                assert ports(client.ask(*messages(begin), FLUSH, batch(READ, "COMMIT"))) == [standby]
+
+
+def test_a_batch_stays_on_the_primary_by_default(cluster):
+    with client_of(cluster, load_balance_driver_transactions=None) as client:
+        assert ports(client.ask(batch("BEGIN READ ONLY", READ))) == [cluster.primary.port]
+        assert "BEGIN was sent in one batch" in client.query(f"EXPLAIN (ROUTE) {READ}").rows[0][0]
+
+
+def test_a_split_batch_gets_the_replies_of_a_direct_connection(cluster):
+    count, fails = "SELECT count(*) FROM t", "SELECT 1 / count(*) FROM t"
+    script = [batch("BEGIN", fails, "INSERT INTO t VALUES (1)", "COMMIT"), batch(count), batch("ROLLBACK"),
+              batch("BEGIN READ ONLY", "SET LOCAL work_mem = 'none'", count, "COMMIT"), batch("COMMIT"),
+              batch("BEGIN READ ONLY", "SAVEPOINT a", fails), batch("ROLLBACK TO a", count), batch("RELEASE b", count),
+              batch("ROLLBACK"), parse("BEGIN") + bind("extra") + execute() + batch(count),
+              batch("BEGIN", count, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"), batch("ROLLBACK"),
+              batch("BEGIN", count, "INSERT INTO t VALUES (1)", count, "ROLLBACK", count)]
+
+    def replies(client: wire.Wire) -> list:
+        answers = [client.ask(each) for each in script]
+        return [(each.kinds, each.rows, each.tags, each.error and each.error["C"], each.status) for each in answers]
+
+    with wire.Wire(cluster.primary.port) as direct:
+        wanted = replies(direct.log_in(user="postgres"))
+    for mode in MODES:
+        with client_of(cluster, pool_mode=mode) as client:
+            assert replies(client) == wanted
+
+
+def test_a_late_sync_does_not_change_the_route(cluster):
+    limits = {"late_sync": 60_000}
+    with client_of(cluster, load_balance_read_write_transactions="off", limits=limits) as client:
+        for statements in (["SELECT current_setting('port'), now() FROM counter"], ["BEGIN READ ONLY", READ, "COMMIT"]):
+            parts = [part for each in statements for part in messages(each)]
+            for gap in range(1, len(parts) + 1):
+                client.send(*parts[:gap])
+                time.sleep(0.03)
+                assert ports(client.ask(*parts[gap:], SYNC)) == [cluster.standbys[0].port], (statements, gap)
+
+
+def test_a_client_that_awaits_an_error_without_a_sync_gets_it(cluster):
+    with client_of(cluster, limits={"late_sync": 10}) as client:
+        assert client.send(parse("TABLE missing")).answer(until="E").error["C"] == "42P01"
+
+
+def test_a_read_with_a_late_sync_is_retried():
+    with harness.Cluster(1) as cluster:
+        prepare(cluster)
+        with Gate(cluster, weights=(1, 0), limits={"late_sync": 60_000}, **SETTINGS) as gate, gate.wire() as client:
+            client.query(READ)
+            cluster.primary.freeze()
+            client.send(*messages(READ))
+            time.sleep(0.03)
+            client.send(SYNC)
+            harness.wait_until_read(client.socket)
+            cluster.primary.stop(signal.SIGKILL)
+            gate.log.wait_for("node 0 .* is down")
+            cluster.primary.start()
+            assert len(ports(client.answer())) == 1
+
+
+def test_a_standby_follows_the_settings_and_savepoints_of_a_read_only_transaction(cluster):
+    shows = "SELECT current_setting('port'), current_setting('work_mem') FROM counter"
+    script = [("SET LOCAL work_mem = '1MB'", "1MB"), ("SAVEPOINT a", "1MB"), ("SET work_mem = '2MB'", "2MB"),
+              ("SAVEPOINT b", "2MB"), ("SET LOCAL work_mem = '3MB'", "3MB"), ("RELEASE b", "3MB"),
+              ("ROLLBACK TO a", "1MB"), ("SELECT 1 / count(*) FROM t", None), ("ROLLBACK TO a", "1MB"),
+              ("SET LOCAL no_such = 1", None), ("ROLLBACK TO a", "1MB"), ("RELEASE a", "1MB")]
+    standby = str(cluster.standbys[0].port)
+    for mode, begins, reads_from in itertools.product(
+            MODES, (["BEGIN READ ONLY"], ["BEGIN", "SET TRANSACTION READ ONLY"]), (0, 5)):
+        with client_of(cluster, pool_mode=mode) as client:
+            for each in begins:
+                client.query(each)
+            for number, (sql, work_mem) in enumerate(script):
+                assert (client.query(sql).error is None) == (work_mem is not None), sql
+                if work_mem and number >= reads_from:
+                    assert client.query(shows).rows == [(standby, work_mem)], sql
+            assert client.query("COMMIT").tags == ["COMMIT"]
+            assert client.query(shows).rows == [(standby, "4MB")]
+
+
+def test_a_rollback_to_a_savepoint_closes_only_the_later_portals(cluster):
+    rows = "SELECT current_setting('port') FROM counter, generate_series(1, 9)"
+    with client_of(cluster) as client:
+        for portal, before in (("early", "BEGIN READ ONLY"), ("late", "SAVEPOINT a")):
+            client.query(before)
+            answer = client.ask(parse(rows), bind(portal=portal), execute(portal, 1), SYNC)
+            assert ports(answer) == [cluster.standbys[0].port]
+        client.query("ROLLBACK TO a")
+        assert len(ports(client.ask(execute("early", 1), SYNC))) == 1
+        assert client.ask(execute("late", 1), SYNC).error["C"] == "34000"
+
+
+def test_settings_and_savepoints_need_read_only_causal_reads_and_the_parameter(cluster):
+    for begin, settings in (("BEGIN", {}), ("BEGIN READ ONLY", {"causal_reads": "off"}),
+                            ("BEGIN READ ONLY", {"load_balance_driver_transactions": "off"})):
+        with client_of(cluster, **settings) as client:
+            for sql, words in (("SET LOCAL statement_timeout = 5000", "changed a setting"),
+                               ("SAVEPOINT a", "has a savepoint")):
+                client.query(begin)
+                client.query(sql)
+                assert ports(client.query(READ)) == [cluster.primary.port]
+                assert words in client.query(f"EXPLAIN (ROUTE) {READ}").rows[0][0]
+                client.query("ROLLBACK")
+
+
+def test_a_counter_loses_no_update_on_a_lagging_standby(cluster):
+    with client_of(cluster) as client, paused(cluster.standbys[0]):
+        first = int(client.query("TABLE counter").one)
+        for _ in range(5):
+            value = int(client.ask(batch("BEGIN", "TABLE counter")).one)
+            client.ask(batch(f"UPDATE counter SET n = {value + 1}", "COMMIT"))
+        assert cluster.primary.one("TABLE counter") == first + 5
