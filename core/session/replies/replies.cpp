@@ -274,6 +274,9 @@ bool on_ready(reply_access session, server_link& link, char status)
             entry->second = {.id = unknown_statement};
     });
     work.parses.clear();
+    // A Query before the Sync has dropped the unnamed statement, whose ParseComplete came later
+    // than it was sent.
+    if (work.now.has_embedded_query && work.now.is_query()) record.prepared.remove(std::string{});
     if (status == 'E') work.portals.undo_unanswered();
     work.portals.forget_journal();
     const bool is_main = &link == session.lease().main_connection();

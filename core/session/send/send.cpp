@@ -98,7 +98,13 @@ void queue_begin(send_access session, server_link& link)
     for (const auto kind : {expected_kind::parse, expected_kind::bind, expected_kind::execute})
         link.ledger.expect(kind, begin_tag, true);
     const auto& items = session.work().items;
-    if (!items.empty() && items.front().type != 'P') link.statements.erase(std::string{});
+    // A later Bind of the unnamed statement must not run this BEGIN.
+    if (!items.empty() && (items.front().type != 'P' || items.front().name_bytes > 0)) {
+        static const auto closing = protocol::message_buffer{}.close_statement({}).take();
+        link.output.append(closing);
+        link.ledger.expect(expected_kind::close, begin_tag, true);
+        link.statements.erase(std::string{});
+    }
     session.transaction().end_deferral();
     session.work().now.has_sent_deferred_begin = true;
     session.cluster().counters.count(link.node(), routing::statement_class::other);

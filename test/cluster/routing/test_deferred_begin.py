@@ -323,3 +323,20 @@ def test_a_bind_reports_the_loss_of_its_transaction():
         servers[0].stop(signal.SIGQUIT)
         harness.wait_until(lambda: gate.primary() in (1, 2), "a standby is promoted")
         assert client.ask(bound).error["C"] == "40001"
+
+
+def test_a_missing_unnamed_statement_stays_missing(cluster):
+    """Neither a deferred BEGIN nor the statement before a Query without a Sync takes its place."""
+    run_unnamed = wire.bind() + wire.execute() + wire.SYNC
+    weights = (1, *(0 for _ in cluster.standbys))
+    with Gate(cluster, weights=weights, limits={"deferred_begin": 60_000}) as gate, gate.wire() as client:
+        for _ in range(4):
+            for each in ("BEGIN", "SELECT 1", "COMMIT"):
+                client.query(each)
+        client.ask(wire.parse("SELECT 1", "one"), wire.SYNC)
+        client.query("BEGIN")
+        assert client.ask(wire.bind(statement="one"), wire.execute(), wire.SYNC).one == "1"
+        assert client.ask(run_unnamed).error["C"] == "26000"
+        client.query("ROLLBACK")
+        assert client.ask(wire.parse("SELECT 1"), wire.bind(), wire.execute(), wire.query("SELECT 2")).rows == [("1",), ("2",)]
+        assert client.ask(run_unnamed).error["C"] == "26000"
