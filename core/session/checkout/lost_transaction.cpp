@@ -6,6 +6,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/connections.hpp"
+#include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/route.hpp"
@@ -44,11 +45,11 @@ bool continues_after_commit(const unit_at_work& work)
            });
 }
 
-bool begins_with_rollback(const unit_at_work& work)
+statement_kind first_kind_of(const unit_at_work& work)
 {
     const bool has_statement = !work.items.empty() && work.items.front().statement;
     const auto& facts = has_statement ? work.items.front().statement->facts : work.facts;
-    return facts && facts->first().kind == statement_kind::rollback;
+    return facts ? facts->first().kind : statement_kind::unparsed;
 }
 
 /// Returns true if a server would answer the statement with 25P02 in a failed transaction.
@@ -67,32 +68,29 @@ bool answer_without_server(connection_access session, const unit& request)
     auto& client = session.client();
     auto& transaction = session.transaction();
     auto& work = session.work();
-    if (client.has_refusal() && begins_with_rollback(work)) {
-        (void)client.take_refusal();
-        (void)transaction.take_unreported_loss();
-    }
+
     const auto statement = sole_statement_of(client.unread(), work, request);
     const auto* const end =
         statement && !statement->has_parameters ? transaction_end_of_request(work) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
+    const bool reports_refusal = client.has_refusal() &&
+                                 first_kind_of(work) != statement_kind::commit &&
+                                 first_kind_of(work) != statement_kind::rollback;
     // A COMMIT must get an error, or the client could assume that it has succeeded.
     const bool must_report =
         transaction.has_unreported_loss() &&
-        (client.has_refusal() || (end && !is_rollback) || continues_after_commit(work));
+        (reports_refusal || (end && !is_rollback) || continues_after_commit(work));
     const bool is_ignored =
         statement && transaction.status() == 'E' && is_ignored_after_failure(*statement->facts);
     if (!end && !must_report && !is_ignored) return false;
 
     client.log_received(client.input.bytes().first(request.bytes));
     const auto lost = transaction.take_unreported_loss();
-    if (is_ignored)
-        client.add_error(failed_transaction_error());
-    else if (!must_report)
-        add_completion(session.home(), session.record(), work, "ROLLBACK");
-    else if (client.has_refusal())
-        client.add_error(client.take_refusal());
+    const auto error = lost ? take_loss_error(client, *lost) : failed_transaction_error();
+    if (is_ignored || must_report)
+        client.add_error(error);
     else
-        client.add_error(rolled_back_error(*lost));
+        add_completion(session.home(), session.record(), work, "ROLLBACK");
     if (end) transaction.end_lost();
     client.send_replies();
     skip_request(session, request);

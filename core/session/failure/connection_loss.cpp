@@ -152,16 +152,6 @@ task<bool> is_gone_after_probe(client& client, lease& lease, int node)
     co_return was_absent.value_or(false);
 }
 
-protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
-{
-    const auto state = pinning.state_description();
-    return {.sqlstate = "57P01",
-            .message = fmt::format("connection to server {} was lost", node),
-            .detail = lease.is_exclusive ? "The client had authenticated directly with that server."
-                                         : fmt::format("Session state on that server was lost: {}.",
-                                                       state.empty() ? "settings" : state)};
-}
-
 bool ends_for_new_primary(refusal_access session, int node)
 {
     const int former = session.pinning().state_node();

@@ -24,8 +24,6 @@ runtime::task<bool> is_gone(client& client, lease& lease, int node);
 /// Like is_gone(), but also waits for a slow probe, because the answer decides whether a request
 /// or a session survives. A busy server that shuts down takes long to reject a connection.
 runtime::task<bool> is_gone_after_probe(client& client, lease& lease, int node);
-/// Returns the error for lost session state, which the client would otherwise not notice.
-protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
 /// Ends the session, and returns true, if `node` is the primary but the session may have state on a
 /// former one. Going on without that state would give wrong answers.
 bool ends_for_new_primary(refusal_access session, int node);

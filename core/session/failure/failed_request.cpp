@@ -1,7 +1,6 @@
 #include "core/session/failure/failed_request.hpp"
 
 #include "core/session/cache/invalidation.hpp"
-#include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -125,6 +124,16 @@ bool refuses_statements(client& client, const session_record& record)
                                "prepared_statement_size_max; those of this client use {} kB.",
                                record.prepared.size() / 1024)});
     return true;
+}
+
+protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
+{
+    const auto state = pinning.state_description();
+    return {.sqlstate = "57P01",
+            .message = fmt::format("connection to server {} was lost", node),
+            .detail = lease.is_exclusive ? "The client had authenticated directly with that server."
+                                         : fmt::format("Session state on that server was lost: {}.",
+                                                       state.empty() ? "settings" : state)};
 }
 
 void report_shutdown(refusal_access session)

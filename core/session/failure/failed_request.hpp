@@ -21,6 +21,8 @@ void abandon_request(refusal_access session);
 /// Enforces prepared_statement_size_max. PostgreSQL has no such limit, but here one client could
 /// exhaust the memory of all. Returns true if the client has received a FATAL error.
 bool refuses_statements(client& client, const session_record& record);
+/// Returns the error for lost session state, which the client would otherwise not notice.
+protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
 /// Sends the FATAL error of a shutdown, unless a message to the client is incomplete.
 void report_shutdown(refusal_access session);
 /// Returns whether the session is over. A client that pgtorii disconnects receives the reason.

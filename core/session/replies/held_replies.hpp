@@ -35,10 +35,16 @@ inline void pass(client& client, cache_state& caching, unit_at_work& work,
         release_held_replies(client, work);
 }
 
+/// Returns the error for a transaction that was lost with this node, or whose BEGIN was refused.
+inline protocol::pg_error take_loss_error(client& client, int node)
+{
+    return client.has_refusal() ? client.take_refusal() : rolled_back_error(node);
+}
+
 /// Replaces the current reply by the error that the transaction was lost with this node.
 inline void report_rollback(client& client, unit_at_work& work, int node)
 {
-    const auto error = rolled_back_error(node);
+    const auto error = take_loss_error(client, node);
     work.tell_instead(error);
     client.note_error(error.sqlstate);
 }

@@ -93,7 +93,8 @@ void apply_effects(reply_access session, server_link& link, const routing::state
         work.portals.forget_elsewhere(link.node());
         break;
     case statement_kind::rollback:
-        (void)session.transaction().take_end();
+        if (const auto lost = session.transaction().take_end())
+            (void)take_loss_error(session.client(), *lost);
         record.settings.rolled_back();
         work.now.has_ended_transaction = true;
         work.portals.forget_elsewhere(link.node());

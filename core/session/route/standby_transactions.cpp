@@ -206,11 +206,12 @@ std::optional<protocol::pg_error> conflict_of(analysis_access session, const uni
     if (tracker.unit_ends_transaction() || session.transaction().status() == 'I')
         return std::nullopt;
     const auto queries = queries_started_by(work, request);
-    // In a failed transaction, the server itself rejects a single query.
-    const bool is_single = queries.size() == 1 && queries.front() && !queries.front()->is_multi();
-    if (session.transaction().status() == 'E' && is_single &&
-        !(session.transaction().is_in_request() && work.now.may_end_failed_state))
-        return std::nullopt;
+    // In a failed transaction, the server itself rejects the first statement, and skips the rest.
+    const bool may_recover =
+        queries.empty() || !queries.front() ||
+        queries.front()->first().kind == routing::statement_kind::rollback_to_savepoint ||
+        (session.transaction().is_in_request() && work.now.may_end_failed_state);
+    if (session.transaction().status() == 'E' && !may_recover) return std::nullopt;
     if (tracker.has_standby_snapshot()) {
         const bool conflicts = link.node() == session.lease().main_node() &&
                                std::ranges::any_of(queries, needs_snapshot);

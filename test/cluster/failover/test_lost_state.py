@@ -8,7 +8,8 @@ STANDBYS = 1
 
 FUNCTIONS = """
     CREATE SCHEMA a; CREATE ROLE tenant; CREATE TABLE entry (i int);
-    CREATE FUNCTION enter(t text) RETURNS void LANGUAGE plpgsql AS $$BEGIN PERFORM set_config('search_path', t, false); END$$;
+    CREATE FUNCTION enter(t text) RETURNS void LANGUAGE plpgsql
+        AS $$BEGIN PERFORM set_config('search_path', t, false); END$$;
     CREATE FUNCTION become() RETURNS void LANGUAGE plpgsql AS $$BEGIN SET ROLE tenant; END$$;
     CREATE FUNCTION lead(n int) RETURNS bool LANGUAGE sql AS 'SELECT pg_try_advisory_lock(n)';
     CREATE FUNCTION run(t text) RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE t; END$$;

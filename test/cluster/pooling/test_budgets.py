@@ -234,8 +234,8 @@ def test_an_idle_pool_gives_its_connection_up(cluster):
 def test_writes_after_a_begin_or_set_that_gets_no_connection_do_not_commit(cluster):
     named = wire.bind(statement="begin") + wire.execute() + wire.SYNC
     with Gate(cluster, **SMALL_POOL | {"num_init_children": 1}) as gate:
-        for first, outcome in ((wire.query("BEGIN"), "fails"), (wire.ask("START TRANSACTION"), "fails"), (named, "fails"),
-                               (wire.query("SET search_path = other"), "ends"),
+        for first, outcome in ((wire.query("BEGIN"), "fails"), (wire.ask("START TRANSACTION"), "fails"),
+                               (named, "fails"), (wire.query("SET search_path = other"), "ends"),
                                (wire.ask("SELECT set_config('role', $1, false)", "a"), "ends"),
                                (wire.query(f"BEGIN; {WRITE} RETURNING WITH (OLD AS o) o.n"), "ends"),
                                (wire.query(f"BEGIN; {WRITE}" + ", (1)" * 60_000), "fails"),

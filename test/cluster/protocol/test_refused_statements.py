@@ -112,6 +112,16 @@ def test_the_end_of_a_refused_transaction_needs_no_connection(cluster):
             assert (answer.error and answer.error["C"], answer.status) == (sqlstate, "I")
 
 
+def test_a_commit_in_parts_ends_a_refused_transaction(cluster):
+    with full_pool(cluster, query_wait_timeout=100) as (gate, client, holder):
+        client.send(query("BEGIN"))
+        answer_after_cancel(gate, client)
+        holder.query("COMMIT")
+        client.send(parse("COMMIT"), wire.FLUSH).answer(until="1")
+        answer = client.ask(bind(), execute(), SYNC)
+        assert (answer.error["C"], answer.status) == ("57014", "I")
+
+
 def test_a_refused_batch_that_begins_a_transaction_leaves_it_failed(cluster):
     insert = "INSERT INTO kept VALUES (1)"
     batches = (query(f"BEGIN; {insert}"), parse_bind_execute("BEGIN") + wire.ask(insert),

@@ -338,5 +338,6 @@ def test_a_missing_unnamed_statement_stays_missing(cluster):
         assert client.ask(wire.bind(statement="one"), wire.execute(), wire.SYNC).one == "1"
         assert client.ask(run_unnamed).error["C"] == "26000"
         client.query("ROLLBACK")
-        assert client.ask(wire.parse("SELECT 1"), wire.bind(), wire.execute(), wire.query("SELECT 2")).rows == [("1",), ("2",)]
+        answer = client.ask(wire.parse("SELECT 1"), wire.bind(), wire.execute(), wire.query("SELECT 2"))
+        assert answer.rows == [("1",), ("2",)]
         assert client.ask(run_unnamed).error["C"] == "26000"

@@ -321,7 +321,8 @@ def test_init_and_check_warn_without_hot_standby_feedback(cluster):
 def test_a_state_check_that_fails_the_transaction_reports_its_error(cluster):
     cluster.run("CREATE ROLE leaving LOGIN")
     cluster.wait_for_replay()
-    with Gate(cluster, role_check_period=0, disable_load_balance_on_write="off") as gate, gate.wire(user="leaving") as client:
+    with (Gate(cluster, role_check_period=0, disable_load_balance_on_write="off") as gate,
+          gate.wire(user="leaving") as client):
         assert client.query("BEGIN").status == "T"
         assert client.query("SELECT run('SELECT 1')").one == "7"
         cluster.run("DROP ROLE leaving")
@@ -332,7 +333,8 @@ def test_a_state_check_that_fails_the_transaction_reports_its_error(cluster):
 
 def test_a_state_check_that_finds_the_role_dropped_ends_the_session(cluster):
     cluster.run("CREATE ROLE dropped LOGIN")
-    with Gate(cluster, role_check_period=3600, disable_load_balance_on_write="off") as gate, gate.wire(user="dropped") as client:
+    with (Gate(cluster, role_check_period=3600, disable_load_balance_on_write="off") as gate,
+          gate.wire(user="dropped") as client):
         stage.run(client, "BEGIN", "SELECT run('SELECT 1')")
         cluster.run("DROP ROLE dropped")
         error = client.query("SELECT 1").error

@@ -88,10 +88,13 @@ def test_other_transactions_stay_on_the_primary(cluster):
             assert ports(client.query(read())) == [cluster.primary.port]
 
 
+def after_a_flush(sql: str) -> bytes:
+    return b"".join(messages("SET LOCAL work_mem = 9000")) + wire.FLUSH + wire.ask(sql)
+
+
 def test_a_statement_for_the_primary_fails_once(cluster):
     needs_primary = ("SELECT pg_advisory_xact_lock(1)", "SELECT last_value FROM s", "SELECT pg_export_snapshot()",
                      "TABLE u", "DECLARE c CURSOR FOR TABLE t", "SELECT position_now()", "TABLE t; TABLE other")
-    after_a_flush = lambda sql: b"".join(messages("SET LOCAL work_mem = 9000")) + wire.FLUSH + wire.ask(sql)  # noqa: E731
     with gate_of(cluster, worker_threads=2) as gate:
         for sql, form in itertools.product(needs_primary, (wire.query, wire.ask, after_a_flush)):
             if ";" in sql and form is not wire.query:
