@@ -30,6 +30,16 @@ std::string psql_command(const plan& setup, const address& server)
                        ha::shell_word(setup.where.login.user), ha::shell_word(database));
 }
 
+void explain_causal_reads(const plan& setup, std::ostream& terminal)
+{
+    if (setup.causal_reads() != config::causality::global) return;
+    terminal << fmt::format(
+        "Reads on standbys see all earlier commits through {}. If any writer bypasses it, set "
+        "causal_reads = cluster (option --causal-reads=cluster), or transactions can read old "
+        "data and lose updates.\n",
+        setup.site.virtual_ip.empty() ? "the same pgtorii" : "the virtual IP");
+}
+
 void explain_failover(const plan& setup, std::ostream& terminal)
 {
     terminal << (setup.opts.is_synchronous
@@ -127,6 +137,7 @@ void print_advice(const plan& setup, bool has_errors, std::ostream& terminal)
         terminal << fmt::format("User {} cannot set up auth_query. Clients send their passwords "
                                 "over TLS instead, and the servers verify them.\n",
                                 config::in_quotes(setup.where.login.user));
+    explain_causal_reads(setup, terminal);
     if (setup.enables_failover())
         explain_failover(setup, terminal);
     else

@@ -55,12 +55,26 @@ public:
             set(fmt::format("backend_weight{}", i), "1");
             set(fmt::format("backend_application_name{}", i), setup_.node_names[i]);
         }
-        if (cluster.servers.size() > 1) {
+    }
+
+    void set_load_balancing()
+    {
+        const auto level = setup_.causal_reads();
+        if (level == config::causality::off) return;
+        if (level == config::causality::cluster) {
+            set("causal_reads", "cluster", "reads see all earlier commits");
+        } else {
             set("causal_reads", "global", "reads see all earlier commits through this pgtorii");
             set("causal_reads_by_table", "on", "tables that are not written stay on the standbys");
-            set("load_balance_read_write_transactions", "off",
-                "only READ ONLY transactions and single statements use standbys");
         }
+        set("load_balance_driver_transactions", "on",
+            "also balances pgjdbc's transactions; keep causal_reads with it");
+        if (setup_.cluster.servers.size() < 3) return;
+        // A weight of 0 would stay with its node in a failover, and make causal reads wait. Of the
+        // three redirect lists, this one has the lowest priority.
+        set("user_redirect_preference_list", ".*:standby",
+            "keeps reads off the primary; put your own entries before this one");
+        set("prefer_lower_delay_standby", "on", "another standby replaces one that is unfit");
     }
 
     void set_pools()
@@ -177,6 +191,7 @@ std::string conf_text(const plan& setup, std::string_view interface, std::string
     conf_maker conf{setup};
     conf.set_host();
     conf.set_servers();
+    conf.set_load_balancing();
     conf.set_pools();
     conf.set_logins();
     conf.set_health_check_timing();

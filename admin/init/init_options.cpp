@@ -27,6 +27,8 @@ Options:
       --standby=HOST[:PORT]    add a standby that is not discovered; may be repeated
   -l, --listen-addresses=LIST  addresses to listen on (default: localhost, or * with --hosts)
   -p, --port=PORT              port to listen on (default: 9999, or the next free one)
+      --causal-reads=LEVEL     global: reads see all commits through this pgtorii (default);
+                               cluster: also those of writers that bypass it (default with --hosts but no --virtual-ip)
   -h, --help                   show this help
 
 High availability:
@@ -49,6 +51,7 @@ enum long_option : int {
     option_interface,
     option_synchronous,
     option_detection_time,
+    option_causal_reads,
 };
 
 const option init_options[] = {
@@ -62,6 +65,7 @@ const option init_options[] = {
     {"interface", required_argument, nullptr, option_interface},
     {"synchronous", no_argument, nullptr, option_synchronous},
     {"detection-time", required_argument, nullptr, option_detection_time},
+    {"causal-reads", required_argument, nullptr, option_causal_reads},
     {"help", no_argument, nullptr, 'h'},
     {nullptr, 0, nullptr, 0},
 };
@@ -83,6 +87,13 @@ std::chrono::seconds parse_detection_time(std::string_view text)
     if (seconds < 4 || seconds > 600)
         throw failure{"--detection-time must be a number of seconds between 4 and 600"};
     return std::chrono::seconds{seconds};
+}
+
+config::causality parse_causal_reads(std::string_view text)
+{
+    if (text == "global") return config::causality::global;
+    if (text == "cluster") return config::causality::cluster;
+    throw failure{"--causal-reads must be global or cluster"};
 }
 
 void complete_site_options(request& opts)
@@ -136,6 +147,7 @@ request read_request(std::span<const std::string> arguments)
             case option_interface: append_names(opts.interfaces, argument, "--interface"); break;
             case option_synchronous: opts.is_synchronous = true; break;
             case option_detection_time: detection_time = parse_detection_time(argument); break;
+            case option_causal_reads: opts.causal_reads = parse_causal_reads(argument); break;
             default: opts.wants_help = true; break;
             }
         },

@@ -1,7 +1,10 @@
 #pragma once
 
+#include "config/parameters/settings.hpp"
+
 #include <chrono>
 #include <filesystem>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -22,6 +25,8 @@ struct request {
     std::string virtual_ip;               ///< An address or a name, with an optional "/BITS".
     std::vector<std::string> interfaces;  ///< None, or one for each host.
     std::chrono::seconds detection_time{0};
+    /// --causal-reads, or nullopt if it is not given.
+    std::optional<config::causality> causal_reads;
     bool is_synchronous = false;  ///< --synchronous
     bool applies_sql = false;     ///< --apply
     bool wants_help = false;

@@ -119,6 +119,15 @@ int plan::smallest_server_limit() const
         .connection_count_max;
 }
 
+config::causality plan::causal_reads() const
+{
+    if (opts.causal_reads) return *opts.causal_reads;
+    if (cluster.servers.size() < 2) return config::causality::off;
+    // Without a virtual IP, the clients are spread over all instances.
+    return opts.is_multi_host() && site.virtual_ip.empty() ? config::causality::cluster
+                                                           : config::causality::global;
+}
+
 int plan::pool_size() const
 {
     const int limit = smallest_server_limit();

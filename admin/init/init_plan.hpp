@@ -46,6 +46,8 @@ struct plan {
     host_plan host{};
     std::vector<std::string> node_names{};  ///< backend_application_name, by node ID.
 
+    /// Returns the level of causal reads: `off` if there is no standby and no option asks for one.
+    config::causality causal_reads() const;
     /// Whether pgtorii is to promote standbys.
     bool enables_failover() const;
     /// Whether the database hosts get the files for `pgtorii rejoin`.

@@ -81,6 +81,10 @@ parameters:
   num_init_children: 18
   max_pool: 1
   worker_threads: 2
+  # Balances the transactions of pgjdbc and similar drivers. Use it with causalReads: cluster.
+  # load_balance_driver_transactions: true
+  # With Patroni, keeps reads off the leader unless no replica is fit.
+  # user_redirect_preference_list: ".*:standby"
 
 replicaCount: 2
 
