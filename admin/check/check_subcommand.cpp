@@ -17,6 +17,7 @@
 #include "admin/check/rehearsal.hpp"
 #include "admin/cli/check_config.hpp"
 #include "admin/problems/certificate_problems.hpp"
+#include "admin/problems/suggestions.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/control/pid_file.hpp"
 
@@ -108,6 +109,8 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         add(std::move(rehearsed.findings));
         predictions = std::move(rehearsed.predictions);
         if (!facts.servers.empty()) predictions.push_back(check::describe_detection(conf));
+        if (const auto suggested = problems::suggest_read_write_transactions(conf.values))
+            predictions.push_back(suggested->text(call.config_file.string()));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
     auto files = core::login_files_in_use(call, outcome.values);

@@ -1,5 +1,6 @@
 #include "admin/cli/check_config.hpp"
 
+#include "admin/problems/suggestions.hpp"
 #include "config/auth/pcp_conf.hpp"
 #include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
@@ -90,7 +91,16 @@ int check_config(const core::command_line& call, std::ostream& out)
 {
     const auto read = check_files(call);
     const auto report = config::report_of(read.configuration, call.config_file);
-    out << report.text;
+    const auto summary = report.text.rfind('\n', report.text.size() - 2) + 1;
+    out << report.text.substr(0, summary);
+    if (!read.configuration.has_errors()) {
+        const auto& values = read.configuration.values;
+        for (const auto& each : {problems::suggest_driver_transactions(values),
+                                 problems::suggest_read_write_transactions(values)}) {
+            if (each) out << each->text(call.config_file.string()) << '\n';
+        }
+    }
+    out << report.text.substr(summary);
     return report.exit_status;
 }
 

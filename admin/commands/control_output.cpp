@@ -165,6 +165,15 @@ std::string load_balancing_text(const json::value& balancing)
     return lines;
 }
 
+std::string suggestions_text(const json::array& suggestions)
+{
+    std::string lines;
+    for (const auto& each : suggestions)
+        lines +=
+            fmt::format("SUGGESTION:  {}\n{}", text(each, "message"), detail_and_hint(each, "  "));
+    return lines;
+}
+
 std::string problems_text(const json::array& problems)
 {
     if (problems.empty()) return "No problems.\n";
@@ -307,7 +316,8 @@ std::string status_text(const json::value& status)
         lines += watchdog_text(watchdog) + "\n";
     if (const auto& balancing = field(status, "load_balancing");
         !balancing.is_null() && items(status, "servers").size() > 1)
-        lines += load_balancing_text(balancing) + "\n";
+        lines += load_balancing_text(balancing) +
+                 suggestions_text(items(balancing, "suggestions")) + "\n";
     if (field(status, "ready") == false && items(status, "problems").empty())
         return lines + "Not ready: this node is starting, draining or stopping, or waits for a "
                        "leader or a primary.\n";

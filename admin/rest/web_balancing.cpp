@@ -1,10 +1,33 @@
 #include "admin/rest/web_balancing.hpp"
 
+#include "admin/problems/suggestions.hpp"
 #include "admin/rest/web_json.hpp"
 
 #include <boost/json/array.hpp>
 
 namespace pgtorii::admin {
+namespace {
+
+/// Leaves out a suggestion if the measured statements show that it would not help.
+boost::json::array suggestions_for(const config::settings& settings, const core::server_time& time)
+{
+    const auto may_help = [&time](routing::reason why) {
+        return time.total().count() == 0 || time.of(core::read_on_primary(why)).count() > 0;
+    };
+    boost::json::array all;
+    const auto add = [&all](const std::optional<problems::suggestion>& each) {
+        if (!each) return;
+        all.push_back(boost::json::object{{"message", json_text(each->message)},
+                                          {"hint", json_text(each->hint)}});
+    };
+    if (may_help(routing::reason::transaction_batched))
+        add(problems::suggest_driver_transactions(settings));
+    if (may_help(routing::reason::transaction_may_write))
+        add(problems::suggest_read_write_transactions(settings));
+    return all;
+}
+
+}  // namespace
 
 boost::json::object load_balancing_of(const config::settings& settings,
                                       const core::server_time_period& recent)
@@ -27,7 +50,8 @@ boost::json::object load_balancing_of(const config::settings& settings,
             {"since", json_time(recent.since)},
             {"server_seconds", json_seconds(time.total())},
             {"standby_share", share_of(time.of(core::time_account::standby))},
-            {"primary_reads", std::move(reads)}};
+            {"primary_reads", std::move(reads)},
+            {"suggestions", suggestions_for(settings, time)}};
 }
 
 }  // namespace pgtorii::admin

@@ -8,7 +8,7 @@
 namespace pgtorii::admin {
 
 /// Returns the standbys' share of the server time, and the reasons that have kept reads on the
-/// primary. This is the object LoadBalancing of openapi.json.
+/// primary, with suggestions. This is the object LoadBalancing of openapi.json.
 boost::json::object load_balancing_of(const config::settings& settings,
                                       const core::server_time_period& recent);
 

@@ -407,7 +407,8 @@ def test_migration(cluster):
     (home / "userlist.txt").write_text('"alice" "wonderland"\n')
     (home / "pgbouncer.ini").write_text("[databases]\nshop = host=db1 port=5432\n[pgbouncer]\nlisten_addr = *\n"
                                         "auth_type = md5\nauth_file = /etc/pgbouncer/userlist.txt\n")
-    import_config, check, trial, _, _, inspect, upgrade, ask, second_trial, _, _ = blocks_of(ROOT / "docs/migration.md")
+    import_config, check, trial, _, _, inspect, upgrade, ask, second_trial, _, _, balance = blocks_of(
+        ROOT / "docs/migration.md")
     machine.run(import_config)
     machine.run(check)
     with machine.running_proxy(trial):
@@ -420,7 +421,9 @@ def test_migration(cluster):
     home.mkdir(exist_ok=True)
     (home / "pgpool.conf").write_text(minimal_config() + "\n")
     (home / "pgpool.conf").chmod(0o644)
-    machine.run(inspect)
+    assert "suggestion" in machine.run(inspect)
+    (home / "pgpool.conf").write_text(f"{minimal_config()}\n{balance}\n")
+    assert "suggestion" not in machine.run(inspect)
     machine.write("OLD", "port = 9999\nwhite_function_list = ''\n")
     machine.run(upgrade)
     assert "read_only_function_list" in (machine.home / "NEW").read_text()

@@ -48,7 +48,7 @@ function showOverview(seen) {
     : make("span", {className: "note"}, "No queries yet."));
 }
 
-function showBalancing({measured, since, server_seconds, standby_share, primary_reads}) {
+function showBalancing({measured, since, server_seconds, standby_share, primary_reads, suggestions}) {
   const percent = (share) => `${(share * 100).toFixed(1)} %`;
   const start = new Date(since).toLocaleString();
   const parts = [standby_share === null
@@ -56,6 +56,7 @@ function showBalancing({measured, since, server_seconds, standby_share, primary_
     : make("p", {}, make("b", {}, `Standbys: ${percent(standby_share)}`), ` of ${duration(server_seconds)} of server time since ${start}`)];
   if (primary_reads.length) parts.push(table([["server time", "n"], ["reads on the primary, because"], ["remedy"]],
     primary_reads.slice(0, 3).map((each) => [percent(each.share), `${each.why} (${each.reason})`, each.remedy])));
+  parts.push(...suggestions.map((each) => make("p", {className: "note"}, `Suggestion: ${each.message}. ${each.hint}`)));
   $("balancing").replaceChildren(...parts);
 }
 

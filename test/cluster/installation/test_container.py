@@ -29,6 +29,7 @@ TEST_LIMIT = 3000 if BUILDS_IMAGE else 180  # seconds
 PACKAGING = Path(__file__).parents[3] / "packaging"
 ENTRY_POINT = PACKAGING / "container/entrypoint"
 NO_FINDINGS = "0 errors, 0 warnings, 0 notices"
+ONLY_SUGGESTION = re.compile(rf".*: suggestion: .*load_balance_driver_transactions.*\n.*: {NO_FINDINGS}\n")
 # has every character that is special to a shell or pgpool.conf
 SPECIAL_CHARACTERS = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""
 USERS = ("ann", "bob", "checker")
@@ -105,7 +106,7 @@ def test_variables_of_both_images_give_a_configuration_without_diagnostics():
                         PGPOOL_ADMIN_USERNAME="admin", PGPOOL_ADMIN_PASSWORD="b", PGPOOL_ENABLE_LOAD_BALANCING="yes",
                         PGPOOL_ENABLE_LDAP="no", PGPOOL_MAX_POOL="2", PGPOOL_NUM_INIT_CHILDREN="")
     code, output = entry.call("--check-config")
-    assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
+    assert code == 0 and ONLY_SUGGESTION.fullmatch(output), output
     wanted = {"backend_hostname1": "::1", "backend_port1": "5432", "backend_port2": "5433", "backend_weight2": "3",
               "backend_flag2": "DISALLOW_TO_FAILOVER", "port": "5432", "enable_pool_hba": "on", "max_pool": "2",
               "sr_check_password": "TEXTa", "load_balance_mode": "yes"}
@@ -539,7 +540,7 @@ def test_the_kubernetes_objects_are_consistent():
     secret.write_text("x")
     secrets = {each["name"]: secret for each in container["env"]}
     code, output = EntryScript(by_kind["ConfigMap"]["data"], **secrets).call("--check-config")
-    assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
+    assert code == 0 and ONLY_SUGGESTION.fullmatch(output), output
 
 
 def test_the_configuration_for_aurora_is_valid():

@@ -171,3 +171,23 @@ def test_following_a_remedy_moves_the_read_to_a_standby():
         prepare(cluster)
         for case in CASES:
             follow_remedy(cluster, case)
+
+
+def test_status_and_check_config_suggest_the_parameter_for_drivers_where_it_helps(cluster):
+    def suggestions(*command: str) -> list[str]:
+        return re.findall(r"(?i)suggestion:.*?hint: +Set (\w+) = on.*causal_reads", command_output(gate, *command)
+                          .replace("\n  HINT", " HINT"))
+    driver, read_write = "load_balance_driver_transactions", "load_balance_read_write_transactions"
+    with Gate(cluster) as gate:
+        assert suggestions("status") == suggestions("--check-config") == [driver]
+        assert command_output(gate, "status").endswith("No problems.\n")
+        send(gate, READ)
+        assert suggestions("status") == []
+        send(gate, batch("BEGIN", READ), "COMMIT")
+        assert suggestions("status") == [driver]
+        gate.reload(**{driver: "on"})
+        assert suggestions("status") == suggestions("--check-config") == []
+        gate.reload(**{read_write: "off"})
+        assert suggestions("status") == suggestions("--check-config") == suggestions("check") == [read_write]
+        gate.write_conf(**{driver: "off", "load_balance_mode": "off"})
+        assert suggestions("--check-config") == []
