@@ -52,15 +52,18 @@ constexpr reason_row reason_rows[] = {
     {reason::transaction_written, "transaction_written", "the transaction has written",
      "Read before the first write, or in a separate transaction."},
     {reason::session_written, "session_written", "the session has written",
-     "Set disable_load_balance_on_write = transaction. Also set causal_reads = global, so that "
-     "reads still see earlier writes."},
+     "Set disable_load_balance_on_write = transaction, and causal_reads = global (or cluster) so "
+     "that reads still see earlier writes."},
     {reason::transaction_isolation, "transaction_isolation",
      "the isolation level needs the primary",
-     "Use READ COMMITTED if the application allows it. See also default_transaction_isolation on "
-     "the servers."},
+     "Use READ COMMITTED if the application allows it; see also default_transaction_isolation on "
+     "the servers. If the transaction only reads, REPEATABLE READ READ ONLY can use "
+     "load_balance_repeatable_read."},
     {reason::transaction_not_shared, "transaction_not_shared",
-     "the transaction stays on the primary",
-     "Specify the transaction's modes in BEGIN, and run RESET ALL outside transactions."},
+     "the transaction stays on the primary because of how it began, or after SET TRANSACTION or "
+     "RESET ALL",
+     "Send BEGIN by itself, with all the modes of the transaction. Run RESET ALL outside "
+     "transactions."},
     {reason::session_pinned, "session_pinned",
      "the session has state that only one server connection has",
      "Avoid temporary tables and other session state, or release it with DISCARD ALL."},
@@ -85,8 +88,9 @@ constexpr reason_row reason_rows[] = {
     {reason::prepared_unknown, "prepared_unknown",
      "the prepared statement is not known to the session"},
     {reason::not_replayed, "not_replayed", "no standby has replayed the earlier writes",
-     "Set causal_reads_by_table = on, so that only writes to the tables of the query count. To let "
-     "reads wait for a standby, set causal_reads_timeout = 100ms or more."},
+     "Reduce the lag, or let reads wait for a standby with causal_reads_timeout = 100ms or more. "
+     "Unless causal_reads is cluster, set causal_reads_by_table = on, so that only writes to the "
+     "tables of the query count."},
     {reason::portal_place, "portal_place", "a portal runs on the server where it was bound"},
     {reason::remembered_write, "remembered_write", "a standby has refused this statement before"},
     {reason::asks_of_server, "asks_of_server", "the query reads server-specific state"},
@@ -96,26 +100,27 @@ constexpr reason_row reason_rows[] = {
      "Set up auth_query, or add the user to pool_passwd."},
     {reason::transaction_setting, "transaction_setting",
      "the transaction has changed a setting, which counts as a write",
-     "Run SET before BEGIN. For set_config() and SET LOCAL, set load_balance_after_set_config = on "
-     "and causal_reads = global. In a READ ONLY transaction, load_balance_driver_transactions = on "
-     "does that for all settings."},
+     "Set causal_reads = global (or cluster), and load_balance_driver_transactions = on if the "
+     "transaction is READ ONLY. Otherwise run SET before BEGIN, or set "
+     "load_balance_after_set_config = on for set_config() and SET LOCAL."},
     {reason::transaction_may_write, "transaction_may_write", "the transaction is not READ ONLY",
-     "Set load_balance_read_write_transactions = on and causal_reads = global, or declare the "
-     "transaction READ ONLY."},
+     "Set load_balance_read_write_transactions = on and causal_reads = global (or cluster), or "
+     "declare the transaction READ ONLY."},
     {reason::transaction_time, "transaction_time",
      "the query may use the start time of its transaction",
      "Use statement_timestamp() instead of now() or CURRENT_DATE, or read outside a transaction."},
     {reason::transaction_batched, "transaction_batched",
      "BEGIN was sent in one batch with other statements, or the Sync came late",
-     "Set load_balance_driver_transactions = on. Also set causal_reads = global, so that reads "
-     "still see earlier writes."},
+     "Set load_balance_driver_transactions = on and causal_reads = global (or cluster). Without "
+     "causal reads, a program that reads and then writes can lose updates while a standby lags."},
     {reason::transaction_savepoint, "transaction_savepoint", "the transaction has a savepoint",
      "Declare the transaction READ ONLY, and set load_balance_driver_transactions = on and "
-     "causal_reads = global."},
+     "causal_reads = global (or cluster)."},
     {reason::repeatable_read_only, "repeatable_read_only",
      "the transaction is REPEATABLE READ and READ ONLY",
-     "Set load_balance_repeatable_read = on and causal_reads = global, and hot_standby_feedback = "
-     "on on the standbys."},
+     "Set load_balance_repeatable_read = on and causal_reads = global (or cluster), and "
+     "hot_standby_feedback = on on the standbys. VACUUM or DDL can then cancel such a "
+     "transaction."},
     {reason::snapshot_on_primary, "snapshot_on_primary",
      "the first query of the REPEATABLE READ transaction has run on the primary",
      "Find the reason for that query in SHOW POOL_QUERIES, and follow its remedy."},

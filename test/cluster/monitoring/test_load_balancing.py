@@ -119,6 +119,7 @@ def in_transaction(*requests: str, begin: str = "BEGIN") -> list[str | bytes]:
 
 WRITE = "INSERT INTO other VALUES (1)"
 CAUSAL = {"causal_reads": "global"}
+DRIVER = {"load_balance_driver_transactions": "on", **CAUSAL}
 CASES = [
     Case("read_balanced", [READ], {"backend_weight0": 1, "backend_weight1": 0, "backend_weight2": 0},
          {"backend_weight1": 1, "backend_weight2": 1, "user_redirect_preference_list": ".*:standby"}),
@@ -142,6 +143,16 @@ CASES = [
          {"load_balance_read_write_transactions": "on", **CAUSAL}),
     Case("transaction_time", in_transaction("SELECT now() FROM items"),
          new_requests=in_transaction("SELECT statement_timestamp() FROM items")),
+    Case("transaction_ddl", in_transaction("CREATE TABLE new ()", READ),
+         new_requests=[*in_transaction("CREATE TABLE IF NOT EXISTS new ()"), READ]),
+    Case("transaction_not_shared", in_transaction("SET TRANSACTION DEFERRABLE", READ),
+         {"disable_load_balance_on_write": "off"}, new_requests=in_transaction(READ, begin="BEGIN DEFERRABLE")),
+    Case("transaction_batched", [batch("BEGIN", READ), batch(READ), batch("COMMIT")], {}, DRIVER),
+    Case("transaction_savepoint", in_transaction("SAVEPOINT a", READ), {}, DRIVER,
+         in_transaction("SAVEPOINT a", READ, begin="BEGIN READ ONLY")),
+    Case("transaction_setting", in_transaction("SET work_mem = '5MB'", READ, begin="BEGIN READ ONLY"), {}, DRIVER),
+    Case("repeatable_read_only", in_transaction(READ, READ, begin="BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"),
+         {}, {"load_balance_repeatable_read": "on", **CAUSAL}),
     Case("not_replayed", [WRITE, READ], {"backend_weight0": 1e-9, **CAUSAL}, {"causal_reads_by_table": "on"},
          around=lambda cluster: paused(*cluster.standbys)),
 ]
