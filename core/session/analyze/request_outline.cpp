@@ -44,11 +44,13 @@ std::optional<request_outline::entry> request_outline::next()
             found.is_executed = false;
             return found;
         }
-        case 'B':
-            if (const auto bind = protocol::read_bind_names(message->body))
-                portals_[significant_part(bind->portal)] =
-                    statement_named(significant_part(bind->statement));
-            break;
+        case 'B': {
+            const auto bind = protocol::read_bind_names(message->body);
+            auto found = bind ? statement_named(significant_part(bind->statement)) : entry{};
+            if (bind) portals_[significant_part(bind->portal)] = found;
+            found.is_executed = false;
+            return found;
+        }
         case 'E': {
             const auto execute = protocol::read_execute(message->body);
             return execute ? portals_[significant_part(execute->portal)] : entry{};

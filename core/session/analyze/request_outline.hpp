@@ -14,11 +14,11 @@ namespace pgtorii::core {
 /// analysis, it changes nothing in the session, and looks beyond the first segment.
 class request_outline {
 public:
-    /// A Parse, an Execute, a Query or a FunctionCall.
+    /// A Parse, a Bind, an Execute, a Query or a FunctionCall.
     struct entry {
         routing::query_facts_ptr facts;  ///< Null if unknown, or too long to be analyzed at once.
         std::string_view long_text{};    ///< The text, if it is too long.
-        bool is_executed = true;         ///< False for a Parse.
+        bool is_executed = true;         ///< False for a Parse or a Bind.
     };
 
     /// `messages` must stay valid, and may go on after the request.
@@ -32,7 +32,7 @@ public:
 
     /// Returns nullopt at the end of the request, or of its complete messages.
     std::optional<entry> next();
-    /// Like next(), but skips Parse messages.
+    /// Like next(), but skips Parse and Bind.
     std::optional<entry> next_executed();
     /// Returns the length of the messages read so far.
     std::size_t offset() const { return offset_; }

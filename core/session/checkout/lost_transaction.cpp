@@ -45,20 +45,22 @@ bool continues_after_commit(const unit_at_work& work)
            });
 }
 
-statement_kind first_kind_of(const unit_at_work& work)
+/// Returns the statement that a server would meet first, or null.
+const routing::statement_facts* first_statement_of(const unit_at_work& work, const unit& request)
 {
-    const bool has_statement = !work.items.empty() && work.items.front().statement;
-    const auto& facts = has_statement ? work.items.front().statement->facts : work.facts;
-    return facts ? facts->first().kind : statement_kind::unparsed;
+    if (request.type == unit::kind::query) return &work.facts->first();
+    const auto first = std::ranges::find_if(
+        work.items, [](const request_message& item) { return item.type != 'C'; });
+    const bool is_known = first != work.items.end() && first->statement && first->statement->facts;
+    return is_known ? &first->statement->facts->first() : nullptr;
 }
 
 /// Returns true if a server would answer the statement with 25P02 in a failed transaction.
-bool is_ignored_after_failure(const routing::query_facts& facts)
+bool is_ignored_after_failure(const routing::statement_facts& statement)
 {
-    const auto& first = facts.first();
-    return facts.is_parsed && !ends_transaction(first) &&
-           first.kind != statement_kind::rollback_to_savepoint &&
-           first.kind != statement_kind::empty && first.destination != routing::destination::local;
+    return statement.kind != statement_kind::unparsed && statement.kind != statement_kind::empty &&
+           statement.kind != statement_kind::rollback_to_savepoint &&
+           !ends_transaction(statement) && statement.destination != routing::destination::local;
 }
 
 /// Answers a request that ends a lost transaction, or can only get an error. Returns false for
@@ -73,15 +75,15 @@ bool answer_without_server(connection_access session, const unit& request)
     const auto* const end =
         statement && !statement->has_parameters ? transaction_end_of_request(work) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
-    const bool reports_refusal = client.has_refusal() &&
-                                 first_kind_of(work) != statement_kind::commit &&
-                                 first_kind_of(work) != statement_kind::rollback;
+    const auto* const first = first_statement_of(work, request);
+    const bool reports_refusal = client.has_refusal() && !(first && ends_transaction(*first));
     // A COMMIT must get an error, or the client could assume that it has succeeded.
     const bool must_report =
         transaction.has_unreported_loss() &&
         (reports_refusal || (end && !is_rollback) || continues_after_commit(work));
     const bool is_ignored =
-        statement && transaction.status() == 'E' && is_ignored_after_failure(*statement->facts);
+        transaction.status() == 'E' && first && is_ignored_after_failure(*first) &&
+        (work.items.empty() || work.items.front().type == 'P' || work.items.front().type == 'B');
     if (!end && !must_report && !is_ignored) return false;
 
     client.log_received(client.input.bytes().first(request.bytes));

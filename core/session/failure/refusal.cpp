@@ -67,7 +67,7 @@ public:
     {
         return has_needed_commit_ ? std::nullopt : begin_;
     }
-    /// A driver does not run a statement that it has failed to prepare.
+    /// A driver does not run a statement that it has failed to prepare or bind.
     bool is_needed() const { return is_needed_ || has_needed_commit_ || !only_prepared_.empty(); }
 
 private:

@@ -162,6 +162,15 @@ def test_any_other_refused_request_ends_the_session(cluster):
             assert (error["S"], error["C"]) == ("FATAL", "53300")
 
 
+def test_a_refused_bind_of_begin_ends_the_session(cluster):
+    with full_pool(cluster, query_wait_timeout=100) as (gate, client, holder):
+        holder.query("COMMIT")
+        client.ask(parse("BEGIN", "begin"), SYNC)
+        holder.query("BEGIN; TABLE other")
+        client.send(bind(statement="begin"), wire.FLUSH)
+        assert answer_after_cancel(gate, client).error["S"] == "FATAL"
+
+
 def test_a_session_ends_if_its_setting_is_lost_with_the_primary():
     with harness.Cluster(0) as cluster, Gate(cluster, weights=(1,)) as gate, gate.wire() as client:
         client.send(query("SET search_path = b; SELECT pg_sleep(100)"))
