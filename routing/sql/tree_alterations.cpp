@@ -63,7 +63,7 @@ bool takes_something_away(const tree_element& command)
     std::string_view action;
     return command["AlterTableCmd"]["subtype"].get(action) == simdjson::SUCCESS &&
            is_among(action, {"AT_DropColumn", "AT_AlterColumnType", "AT_DetachPartition",
-                             "AT_DropInherit"});
+                             "AT_DropInherit", "AT_EnableRowSecurity", "AT_ForceRowSecurity"});
 }
 
 /// Adds what the statements of a DO block may alter. Dynamic SQL and nested blocks are not read.

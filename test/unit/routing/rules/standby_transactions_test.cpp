@@ -117,6 +117,7 @@ TEST_CASE("DDL alters the relations that it empties, replaces or takes something
         {"ALTER TABLE a ALTER x TYPE text", {"a"}},
         {"ALTER TABLE a DETACH PARTITION b", {"a"}},
         {"ALTER TABLE a RENAME x TO y", {"a"}},
+        {"ALTER TABLE a ENABLE ROW LEVEL SECURITY", {"a"}},
         {"ALTER VIEW a RENAME TO b", {"a"}},
         {"ALTER TABLE a SET SCHEMA s", {"a"}},
         {"CREATE OR REPLACE VIEW a AS TABLE b", {"a"}},
