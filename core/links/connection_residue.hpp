@@ -32,6 +32,7 @@ enum class residue : std::uint8_t {
     foreign_settings,   ///< The hidden_settings of an earlier client. They need RESET ALL.
     private_plans,      ///< Plans with constants that depend on the session's settings.
     foreign_plans,      ///< The private_plans of an earlier client. They need DISCARD PLANS.
+    client_requests,    ///< A client has sent something since the last reset.
     own_sequences,      ///< The session has called nextval() since its checkout.
     foreign_sequences,  ///< currval() may return a wrong value. That needs DISCARD SEQUENCES.
 };
@@ -71,6 +72,7 @@ inline constexpr auto residue_rules = std::to_array<residue_rule>({
     {residue::foreign_settings,  disposal::share, residue_end::discard_all},
     {residue::private_plans,     disposal::share, residue_end::discard_all, residue::foreign_plans},
     {residue::foreign_plans,     disposal::share, residue_end::discard_all},
+    {residue::client_requests,   disposal::share, residue_end::discard_all},
     {residue::own_sequences,     disposal::share, residue_end::discard_all, residue::foreign_sequences},
     {residue::foreign_sequences, disposal::share, residue_end::discard_all},
 });

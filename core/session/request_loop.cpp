@@ -31,6 +31,7 @@
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/batches.hpp"
 #include "core/session/route/route.hpp"
+#include "core/session/route/session_setup.hpp"
 #include "core/session/route/standby_transactions.hpp"
 #include "core/session/send/queued_requests.hpp"
 #include "core/session/send/send.hpp"
@@ -86,6 +87,8 @@ task<bool> serve_request(session_state& session, unit request)
         } else if (is_session_over(session)) {
             result.take(request_outcome::session_ended);
         }
+        if (!work.way.plain_read && result.is_pending() && is_setting_up(session))
+            route_setup(session, request, route);
     }
 
     // Answer locally.
@@ -125,6 +128,9 @@ task<bool> serve_request(session_state& session, unit request)
         if (result.was_in_transaction && route.choice.target == routing::target::balanced)
             avoid_congested_standby(session, route);
         work.way.reason = route.choice.reason;
+        const bool defers =
+            may_defer_begin(client, session.transaction) && is_deferrable_begin(session, request);
+        work.way.needs_no_settings = defers && is_setting_up(session);
         link = check_out_at_once(session, request, route);
         // On a full pool every request queues. Waiting here saves the coroutine frame of
         // check_out().
@@ -135,12 +141,15 @@ task<bool> serve_request(session_state& session, unit request)
             if (has_slot) link = check_out_after_queue(session, request, route);
         }
         if (has_slot && !link) link = co_await check_out(session, request, route);
-        if (!link || client.is_over() ||
-            (may_conflict(session) && refuse_conflict(session, request, *link)))
-            result.take(co_await fail_request(session, request));
-        else if (may_defer_begin(client, session.transaction) &&
-                 defer_begin(session, *link, request))
+        const bool is_deferred =
+            defers && link && !client.is_over() && defer_begin(session, *link, request);
+        if (std::exchange(work.way.needs_no_settings, false) && link && !is_deferred) [[unlikely]]
+            link = co_await check_out(session, request, route);
+        if (is_deferred)
             result.take(request_outcome::answered_locally);
+        else if (!link || client.is_over() ||
+                 (may_conflict(session) && refuse_conflict(session, request, *link)))
+            result.take(co_await fail_request(session, request));
     }
 
     // Send and relay. The stopwatch counts the route, and measures the time on the server.

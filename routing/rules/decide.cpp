@@ -230,13 +230,30 @@ reason start_of_text(const question& asked)
                                                                 : reason::read_balanced;
 }
 
+/// Returns true for the lookups of schemas and types that drivers and frameworks run on each new
+/// connection. Only DDL writes these catalogs, so causal reads cover them. pg_dump must not begin
+/// on a standby.
+bool is_balanced_lookup(const question& asked)
+{
+    const auto is_of_types = [](std::string_view name) {
+        if (name.starts_with("pg_catalog.")) name.remove_prefix(name.find('.') + 1);
+        return name == "pg_namespace" || name == "pg_type" || name == "pg_enum" ||
+               name == "pg_range";
+    };
+    return asked.rules.balances_whole_read_only(isolation::read_committed) &&
+           asked.work->functions.empty() &&
+           std::ranges::all_of(asked.work->relations, is_of_types) &&
+           (asked.session.transaction_isolation != isolation::repeatable_read ||
+            asked.session.has_standby_snapshot);
+}
+
 reason system_catalogs(const question& asked)
 {
     if (!asked.is_query) return reason::read_balanced;
     const auto* const catalog = asked.session.catalog;
     const bool reads =
         asked.work->reads_system_catalog || (catalog != nullptr && catalog->reads_system_catalog);
-    return reads ? reason::system_catalog : reason::read_balanced;
+    return reads && !is_balanced_lookup(asked) ? reason::system_catalog : reason::read_balanced;
 }
 
 /// What a standby would tell of itself: whether it is the primary, its counters, its sequences,

@@ -146,6 +146,8 @@ public:
     }
     /// No standby may join the transaction that is open.
     void keep_transaction() { unshare(reason::transaction_not_shared); }
+    /// Returns true once a statement has counted as a write, as a SET on the primary does.
+    bool has_session_written() const { return session_written_; }
     bool is_shareable() const { return is_shareable_; }
     bool is_repeatable_read() const { return isolation_ == isolation::repeatable_read; }
     /// Returns true if the transaction is READ ONLY, and a setting or savepoint has counted as a

@@ -1,6 +1,7 @@
 #include "core/session/checkout/deferred_transaction.hpp"
 
 #include "core/base/time_limits.hpp"
+#include "core/session/checkout/state_replay.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -45,7 +46,9 @@ void begin_during_read(connection_access session)
 {
     if (!has_deferral_expired(session.client(), session.transaction(), session.work())) return;
     auto* const primary = session.lease().main_connection();
-    if (!primary || has_sent_begin(*primary) || !may_begin_on(session.cluster(), *primary)) return;
+    if (!primary || has_sent_begin(*primary) || !may_begin_on(session.cluster(), *primary) ||
+        lacks_settings(session.record(), session.lease(), *primary))
+        return;
     primary->transaction_settings = 0;
     send_internal_query(session.home(), *primary,
                         session.record().tracker.modes().begin_statement(false));
@@ -55,7 +58,10 @@ task<bool> begin_between_requests(connection_access session)
 {
     const int node = session.transaction().node();
     auto* const link = session.lease().main_connection();
-    if (link && co_await replay_transaction(session, *link)) co_return true;
+    bool can_begin = link != nullptr;
+    if (can_begin && lacks_settings(session.record(), session.lease(), *link))
+        can_begin = co_await replay_settings(session, *link);
+    if (can_begin && co_await replay_transaction(session, *link)) co_return true;
     if (link)
         lose_idle_transaction(session, *link);
     else

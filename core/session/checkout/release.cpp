@@ -97,6 +97,18 @@ task<> cancel_and_wait(client& client, lease& lease, server_link& link)
     while (link.cancels_under_way > 0) client.note(co_await client.wait());
 }
 
+/// Returns true if a session that has only used standbys leaves its connection to the primary as it
+/// got it.
+bool is_unused(const client& client, const server_link& link)
+{
+    const auto has_name = [&link](const auto& at_login) {
+        return at_login.first == "application_name" && at_login.second == link.application_name;
+    };
+    return client.settings->load_balance_driver_transactions && link.is_fresh() &&
+           link.is_at_rest() && !link.residue.has(residue::client_requests) &&
+           std::ranges::any_of(link.parameters, has_name);
+}
+
 /// Runs the reset queries. Returns false if one fails or times out.
 task<bool> reset(replay_access session, server_link& link)
 {
@@ -229,7 +241,7 @@ task<> reset_and_release_connections(connection_access session)
         bool is_clean = is_wanted && link.residue.can_be_reset() &&
                         !must_retire(client, lease, link) && !client.is_ending &&
                         link.transport.is_open();
-        if (is_clean) is_clean = co_await reset(session, link);
+        if (is_clean && !is_unused(client, link)) is_clean = co_await reset(session, link);
         if (!is_clean || !link.is_at_rest()) {
             ++i;
             continue;

@@ -6,6 +6,7 @@
 #include "core/session/checkout/outdated_plans.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/statement_replay.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/primary_identity.hpp"
@@ -175,7 +176,7 @@ server_link* ready_connection(connection_access session, int node)
     if (!link || !link->ledger.is_idle() || link->cancels_under_way > 0 ||
         link->residue.has(residue::late_cancel))
         return nullptr;
-    if (!lease.is_exclusive && link->settings_version != session.record().settings.version()) {
+    if (lacks_settings(session.record(), lease, *link) && !work.way.needs_no_settings) {
         // The settings must be replayed, except on the connection that ran the SET: on_ready()
         // keeps its version current.
         return nullptr;
@@ -268,7 +269,7 @@ task<connection_readiness> replay_state(replay_access session, server_link& link
         co_return connection_readiness::lost;
     if (lacks_primary_run(client, lease, link) && !co_await query_primary_run(session, link))
         co_return connection_readiness::lost;
-    if (!lease.is_exclusive && link.settings_version != session.record().settings.version() &&
+    if (lacks_settings(session.record(), lease, link) && !work.way.needs_no_settings &&
         !co_await replay_settings(session, link)) {
         co_return connection_readiness::lost;
     }

@@ -189,6 +189,15 @@ void lose_idle_transaction(connection_access session, server_link& link)
 
 task<bool> ensure_transaction_failed(failure_access session)
 {
+    // The primary has neither the transaction nor the settings that it would begin with, and needs
+    // neither.
+    if (const auto* const unused = session.lease().main_connection();
+        unused && session.transaction().is_deferred() &&
+        lacks_settings(session.record(), session.lease(), *unused)) {
+        lose_transaction(session);
+        (void)session.transaction().take_end();
+        co_return true;
+    }
     if (co_await fail_transaction(session)) co_return true;
     auto* const primary = session.lease().main_connection();
     if (session.client().is_over() || session.transaction().status() == 'I' ||
@@ -251,9 +260,9 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     const bool has_committed =
         std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
     loss_situation situation{.is_main = is_main,
-                             .has_unmovable_state = has_unmovable_state(session) ||
-                                                    (transaction.status() == 'I' && !is_open &&
-                                                     is_changing_settings(work)),
+                             .has_unmovable_state = has_unmovable_state(session),
+                             .loses_setting = transaction.status() == 'I' && !is_open &&
+                                              is_changing_settings(work),
                              .is_terminated_by_admin = is_terminated_by_admin,
                              .in_transaction = transaction.status() != 'I' || is_open,
                              .may_be_committed = has_committed || tracker.unit_may_commit()};

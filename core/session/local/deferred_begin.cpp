@@ -97,7 +97,7 @@ void route_setting_to_standby(routing_access session, const unit& request, unit_
 
 }  // namespace
 
-bool defer_begin(reply_access session, server_link& link, const unit& request)
+bool is_deferrable_begin(inspection_access session, const unit& request)
 {
     auto& client = session.client();
     const auto& facts = session.work().facts;
@@ -114,14 +114,20 @@ bool defer_begin(reply_access session, server_link& link, const unit& request)
                              !session.effects().may_have_unknown_state() &&
                              !session.effects().need_review();
     if (!client.settings->defer_begin || !is_unpinned || session.transaction().status() != 'I' ||
-        link.node() != session.cluster().view->primary || client.settings->log_per_node_statement ||
-        client.settings->notice_per_node_statement || begin.begin_read_write ||
-        begin.begin_isolation == routing::isolation::serializable) {
+        client.settings->log_per_node_statement || client.settings->notice_per_node_statement ||
+        begin.begin_read_write || begin.begin_isolation == routing::isolation::serializable) {
         return false;
     }
     const auto statement = sole_statement_of(client.unread(), session.work(), request);
-    if (!statement || !is_certain_to_succeed(*statement)) return false;
+    return statement && is_certain_to_succeed(*statement);
+}
 
+bool defer_begin(reply_access session, server_link& link, const unit& request)
+{
+    // The session may have changed during the checkout.
+    if (link.node() != session.cluster().view->primary || !is_deferrable_begin(session, request))
+        return false;
+    const auto statement = sole_statement_of(session.client().unread(), session.work(), request);
     session.transaction().forget_ended_reads();
     suspend_session_timeout(session.home(), link);
     answer_transaction_control(session, link, request, *statement, tag_of_begin(*statement));

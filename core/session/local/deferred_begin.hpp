@@ -16,6 +16,8 @@ inline bool may_defer_begin(const client& client, const transaction& transaction
     return transaction.has_ended_several() || client.settings->load_balance_driver_transactions;
 }
 
+/// Returns true if the request is a BEGIN that needs no server for its answer.
+bool is_deferrable_begin(inspection_access session, const unit& request);
 /// Returns true if the request is a BEGIN that has been answered without sending it to `link`.
 bool defer_begin(reply_access session, server_link& link, const unit& request);
 

@@ -25,6 +25,13 @@ inline bool must_keep_connection(state_access session, const server_link& link)
            (!session.lease().shares_connections() && link.residue.has(residue::names_by_code));
 }
 
+/// Returns true if the session's settings must be replayed before a statement may run on `link`.
+inline bool lacks_settings(const session_record& record, const lease& lease,
+                           const server_link& link)
+{
+    return !lease.is_exclusive && link.settings_version != record.settings.version();
+}
+
 /// Returns the connection to the standby that has joined the transaction block, or null.
 inline server_link* joined_connection(const lease& lease)
 {

@@ -13,6 +13,7 @@ namespace pgtorii::core {
 struct loss_situation {
     bool is_main = false;  ///< The connection took the session's writes, not only reads.
     bool has_unmovable_state = false;  ///< The session had state there that cannot be replayed.
+    bool loses_setting = false;        ///< A SET outside a transaction block has no answer.
     bool is_terminated_by_admin =
         false;  ///< Only this connection was terminated; the server is up.
     /// A transaction block was open before or after the statement.
@@ -31,6 +32,7 @@ enum class loss : std::uint8_t {
 
 constexpr loss loss_of(const loss_situation& situation)
 {
+    if (situation.loses_setting) return loss::session_ends;
     if (!situation.is_main) return situation.in_transaction ? loss::rolled_back : loss::failed;
     if (situation.has_unmovable_state || situation.is_terminated_by_admin)
         return loss::session_ends;

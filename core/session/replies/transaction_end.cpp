@@ -101,7 +101,9 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
     if (std::exchange(work.now.resets_application_name, false) && client.pool->shares_names)
         client.set_application_name(client.startup_application_name());
     if (!record.tracker.published().is_empty()) note_published(client, record);
-    if (is_main && (link.settings_version == version_before || work.now.settings_changed) &&
+    // No server has run the end of a deferred transaction.
+    const bool has_run_change = work.now.settings_changed && work.now.node() >= 0;
+    if ((has_run_change || (is_main && link.settings_version == version_before)) &&
         link.settings_version != record.settings.version()) {
         link.settings_version = record.settings.version();
         link.settings = record.settings.link_settings();

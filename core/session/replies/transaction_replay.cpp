@@ -1,6 +1,7 @@
 #include "core/session/replies/transaction_replay.hpp"
 
 #include "core/session/analyze/verdicts.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 
 #include <string>
@@ -53,6 +54,7 @@ task<bool> replay_transaction(replay_access session, server_link& link)
         session.cluster().counters.count(link.node(), routing::statement_class::other);
     }
     const bool begins = link.status == 'I';
+    if (begins && lacks_settings(record, session.lease(), link)) co_return false;
     if (begins) link.transaction_settings = 0;
 
     auto statements = record.settings.transaction_statements(link.transaction_settings, is_standby);

@@ -104,7 +104,10 @@ struct routing_state {
     bool has_checked_state = false;      ///< A session state check has run for this request.
     bool has_checked_memcached = false;  ///< memcached was checked for DDL by other instances.
     bool sends_deferred_begin =
-        false;                         ///< A deferred BEGIN may go to the primary with the request.
+        false;  ///< A deferred BEGIN may go to the primary with the request.
+    /// The request is a BEGIN that will be deferred, so its connection may lack the session's
+    /// settings.
+    bool needs_no_settings = false;
     bool is_single_statement = false;  ///< [Parse] Bind [Describe] Execute Sync.
     bool is_command = false;           ///< pgtorii answers these messages itself.
     /// The last statement found to be a plain read, which needs no bookkeeping in the session.

@@ -169,6 +169,7 @@ void send_request(send_access session, server_link& link, const unit& request)
     if (session.client().catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
+    link.residue.add(residue::client_requests);
     if (begins) queue_begin(session, link);
     if (request.type != unit::kind::query && work.way.is_single_statement)
         record_portal(transaction, work, link.node());

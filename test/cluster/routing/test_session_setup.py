@@ -1,0 +1,99 @@
+"""With load_balance_driver_transactions, a session that sets itself up and only reads sends nothing to the primary."""
+
+import itertools
+
+import harness
+import wire
+from gate import Gate
+from test_causal import paused
+from test_driver_transactions import SETTINGS
+from test_pipelines import MODES
+
+STANDBYS = 1
+SHOW = "current_schema(), current_setting('TimeZone')"
+LOOKUP = "SELECT nspname FROM pg_catalog.pg_namespace WHERE nspname = 'a'"
+HELD_BEGIN = {"deferred_begin": 60_000, "deferred_read": 60_000}
+
+
+def prepare(cluster):
+    cluster.run("CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE a.t (i int); CREATE TABLE b.t (i int)")
+
+
+def set_up(client: wire.Wire, schema: str, zone: str) -> None:
+    for each in (f"SET search_path = {schema}", f"SET timezone = '{zone}'"):
+        assert client.query(each).tags == ["SET"]
+    assert client.parameters["TimeZone"] == zone
+
+
+def test_a_session_that_only_reads_leaves_the_primary_alone(cluster):
+    def visit() -> None:
+        with gate.wire() as client:
+            set_up(client, "a", "Asia/Tokyo")
+            assert client.query(LOOKUP).one == "a"
+            client.query("BEGIN")
+            assert client.query(f"SELECT {SHOW}, count(*) FROM t").rows[0][:2] == ("a", "Asia/Tokyo")
+            assert client.query("COMMIT").tags == ["COMMIT"]
+
+    for mode in MODES:
+        with Gate(cluster, pool_mode=mode, num_init_children=1, max_pool=1, causal_reads_timeout="60s",
+                  limits=HELD_BEGIN, **SETTINGS) as gate:
+            visit()  # fills the catalog cache
+            mark = cluster.primary.log.mark()
+            for _ in range(3):
+                visit()
+            for words in ("Asia/Tokyo", "nspname = 'a'", "count(*) FROM t", "DISCARD ALL"):
+                assert cluster.primary.statements(mark, words) == [], (mode, words)
+
+
+def test_the_primary_gets_the_settings_however_it_comes_to_be_needed(cluster):
+    """Another client has left other settings on the only connection."""
+    def pause() -> None:
+        cluster.primary.wait_for_backends("state = 'idle in transaction'")
+
+    ways = (([], HELD_BEGIN), (["BEGIN"], HELD_BEGIN), (["BEGIN", "TABLE t"], HELD_BEGIN),
+            (["BEGIN", "TABLE t", "COMMIT"], HELD_BEGIN), (["BEGIN", "SELECT 1 / 0", "ROLLBACK"], HELD_BEGIN),
+            (["BEGIN", "SELECT 1 / 0", "ROLLBACK AND CHAIN"], HELD_BEGIN), (["BEGIN", "SAVEPOINT a"], HELD_BEGIN),
+            (["BEGIN", pause], {}), (["BEGIN", "SELECT nap()", pause], {"deferred_read": 20}))
+    cluster.run("CREATE OR REPLACE FUNCTION a.nap(float = 0.1) RETURNS void STABLE LANGUAGE sql "
+                "AS 'SELECT pg_sleep($1)'")
+    for mode, (steps, limits) in itertools.product(MODES, ways):
+        with Gate(cluster, pool_mode=mode, num_init_children=1, max_pool=1, limits=limits, **SETTINGS) as gate:
+            with gate.wire() as other:
+                set_up(other, "b", "America/Lima")
+                assert other.query(f"INSERT INTO t VALUES (1) RETURNING {SHOW}").rows == [("b", "America/Lima")]
+            with gate.wire() as client:
+                set_up(client, "a", "Asia/Tokyo")
+                for each in steps:
+                    if callable(each):
+                        each()
+                    else:
+                        client.query(each)
+                answer = client.query(f"INSERT INTO t VALUES (1) RETURNING {SHOW}")
+                assert answer.rows == [("a", "Asia/Tokyo")], (mode, steps)
+                assert client.parameters["TimeZone"] == "Asia/Tokyo"
+
+
+def test_an_error_on_the_standby_fails_the_transaction(cluster):
+    with Gate(cluster, limits=HELD_BEGIN, **SETTINGS) as gate, gate.wire() as client:
+        set_up(client, "a", "Asia/Tokyo")
+        client.query("BEGIN")
+        for sql, sqlstate in (("SELECT 1 / 0", "22012"), ("DELETE FROM t", "25P02"), ("ROLLBACK TO a", "3B001")):
+            answer = client.query(sql)
+            assert (answer.error["C"], answer.status) == (sqlstate, "E")
+        assert client.query("COMMIT").tags == ["ROLLBACK"]
+
+
+def test_a_lookup_sees_the_schema_that_was_just_created(cluster):
+    with Gate(cluster, **SETTINGS) as gate, gate.wire() as client:
+        with paused(cluster.standbys[0]):
+            client.query("CREATE SCHEMA fresh")
+            assert client.query(LOOKUP.replace("'a'", "'fresh'")).one == "fresh"
+
+
+def test_the_set_up_stays_on_the_primary_by_default(cluster):
+    with Gate(cluster, causal_reads="global") as gate, gate.wire() as client:
+        mark = cluster.primary.log.mark()
+        set_up(client, "a", "Asia/Tokyo")
+        client.query(LOOKUP)
+        harness.wait_until(lambda: all(cluster.primary.statements(mark, each) for each in ("Tokyo", "nspname = 'a'")),
+                           "the primary has logged both")
