@@ -1,0 +1,20 @@
+-- What the trace needs of the schema of MediaWiki 1.39.17, written by bench/applications --record.
+CREATE SCHEMA mediawiki;
+CREATE TABLE mediawiki.actor (actor_id bigint, actor_user integer, actor_name text);
+CREATE TABLE mediawiki.change_tag (ct_rev_id integer, ct_tag_id integer);
+CREATE TABLE mediawiki.change_tag_def (ctd_id integer, ctd_name text, ctd_user_defined smallint);
+CREATE TABLE mediawiki.comment (comment_id bigint, comment_text text, comment_data text);
+CREATE TABLE mediawiki.content (content_id bigint, content_size integer, content_sha1 text, content_model smallint, content_address text);
+CREATE TABLE mediawiki.job (job_id integer, job_cmd text, job_namespace integer, job_title text, job_timestamp timestamp with time zone, job_params text, job_random integer, job_attempts integer, job_token text, job_token_timestamp timestamp with time zone, job_sha1 text);
+CREATE TABLE mediawiki.page (page_id integer, page_namespace integer, page_title text, page_is_redirect smallint, page_is_new smallint, page_random double precision, page_touched timestamp with time zone, page_links_updated timestamp with time zone, page_latest integer, page_len integer, page_content_model text);
+CREATE TABLE mediawiki.page_restrictions (pr_page integer, pr_type text, pr_level text, pr_cascade smallint, pr_expiry timestamp with time zone);
+CREATE TABLE mediawiki.querycache_info (qci_type text, qci_timestamp timestamp with time zone);
+CREATE TABLE mediawiki.querycachetwo (qcc_type text, qcc_value integer, qcc_namespace integer, qcc_title text);
+CREATE TABLE mediawiki.recentchanges (rc_timestamp timestamp with time zone, rc_actor bigint, rc_bot smallint, rc_type smallint, rc_log_type text);
+CREATE TABLE mediawiki.redirect (rd_from integer, rd_namespace integer, rd_title text, rd_interwiki character varying);
+CREATE TABLE mediawiki.revision (rev_id integer, rev_page integer, rev_actor bigint, rev_timestamp timestamp with time zone, rev_minor_edit smallint, rev_deleted smallint, rev_len integer, rev_parent_id integer, rev_sha1 text);
+CREATE TABLE mediawiki.revision_comment_temp (revcomment_rev integer, revcomment_comment_id bigint);
+CREATE TABLE mediawiki.slots (slot_revision_id bigint, slot_role_id smallint, slot_content_id bigint, slot_origin bigint);
+CREATE TABLE mediawiki.text (old_id integer, old_text text, old_flags text);
+CREATE TABLE mediawiki.user (user_id integer, user_name text);
+CREATE TABLE mediawiki.user_newtalk (user_ip text);
