@@ -4,13 +4,17 @@ A `style` generator chooses the text of a statement. Equally seeded ones give th
 so a prepared statement is executed again with other setting names.
 """
 
+import contextlib
 import random
 import struct
+import time
 from dataclasses import dataclass, replace
 
 import replies
 import wire
 
+DELAY = wire.message(b"~")  # stands for a pause between two messages of a request, and is not sent
+DELAY_SECONDS = 0.02        # pgtorii waits 5 ms for the rest of a request
 BOOL, TEXT, VARCHAR = 16, 25, 1043
 CLAIMS = ("jwt.claims.sub", "jwt.claims.team", "request.path")
 READ_CLAIMS = "SELECT " + ", ".join(f"current_setting('{name}', true)" for name in CLAIMS)
@@ -113,19 +117,28 @@ def with_trace_comment(statement: Statement, style: random.Random, rng: random.R
 
 
 def round_trip(client: wire.Wire, request: bytes) -> wire.Answer:
-    """Sends a request and returns the replies up to its last ReadyForQuery.
+    """Sends a request and returns the replies up to its last ReadyForQuery, or to the end of the connection.
 
-    A Flush may follow the Describe of the first statement. The client then waits for the description.
+    After a Flush, the client waits for the replies to what it has sent.
     """
     messages, answer = replies.cut(request), wire.Answer()
-    if wire.FLUSH in messages:
-        count = messages.index(wire.FLUSH) + 1
-        answer.messages += client.send(*messages[:count]).answer(until="TnE").messages
-        messages = messages[count:]
-    client.send(*messages)
-    for message in messages:
-        if message[:1] in b"QS":
-            answer.messages += client.answer().messages
+    sent = answered = 0
+    is_skipping = False  # after an error, the server ignores all messages up to a Sync
+    for count, message in enumerate(messages, 1):
+        if count < len(messages) and message not in (wire.FLUSH, DELAY):
+            continue
+        with contextlib.suppress(ConnectionError):  # the reason for a disconnect can still be read
+            client.send(*(each for each in messages[sent:count] if each != DELAY))
+        sent = count
+        if message == DELAY:
+            time.sleep(DELAY_SECONDS)
+            continue
+        for kind in (chr(each[0]) for each in messages[answered:count]):
+            if kind == "S" or (kind in replies.LAST_REPLIES and not is_skipping):
+                reply = client.answer(until=replies.LAST_REPLIES[kind])
+                answer.messages += reply.messages
+                is_skipping = reply.kinds.endswith("E")
+        answered = count
     return answer
 
 
@@ -137,7 +150,8 @@ def pipeline(statements: list[Statement], rng: random.Random) -> bytes:
 
 def shown(request: bytes) -> str:
     """A request in one line, for the report of a failure."""
-    return "; ".join(f"{replies.NAMES[each.kind]} {_arguments(each)}".rstrip() for each in replies.split(request)[0])
+    names = {**replies.NAMES, "~": "(delay)"}
+    return "; ".join(f"{names[each.kind]} {_arguments(each)}".rstrip() for each in replies.split(request)[0])
 
 
 def _arguments(message: wire.Message) -> str:

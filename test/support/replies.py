@@ -8,6 +8,8 @@ from wire import Message
 
 NAMES = {"Q": "Query", "P": "Parse", "B": "Bind", "D": "Describe", "E": "Execute", "C": "Close", "S": "Sync",
          "H": "Flush", "X": "Terminate", "d": "CopyData", "c": "CopyDone", "f": "CopyFail", "F": "FunctionCall"}
+# For each message of a client, the kinds of message with which its reply can end.
+LAST_REPLIES = {"P": "1E", "B": "2E", "C": "3E", "D": "TnE", "E": "CIsE", "F": "Z", "Q": "Z", "S": "Z"}
 # What differs between two runs of the same script on two databases, in texts of errors and notices.
 VARYING = re.compile(rb"(?<=process )\d+|(?<=PID )\d+|(?<=pg_temp_)\d+|(?<=transaction )\d+|(?<=database )\d+"
                      rb"|(?<=relation )\d+|(?<=tuple )\(\d+,\d+\)")
@@ -167,7 +169,6 @@ def answered(script: list[bytes], stream: list[Message]) -> list[int]:
         at += 1 if kind else 0
         return kind
 
-    ends = {"P": "1E", "B": "2E", "C": "3E", "D": "TnE", "E": "CIsE", "F": "Z", "Q": "Z", "S": "Z"}
     for raw in script:
         kind = raw[:1].decode("latin-1")
         if kind in "QFS":
@@ -175,7 +176,7 @@ def answered(script: list[bytes], stream: list[Message]) -> list[int]:
             if kind == "S" or not skipping:
                 pass_over("Z")
             skipping = skipping and kind != "S"
-        elif not skipping and kind in ends:
-            skipping = pass_over(ends[kind]) == "E"
+        elif not skipping and kind in LAST_REPLIES:
+            skipping = pass_over(LAST_REPLIES[kind]) == "E"
         counts.append(at)
     return counts
