@@ -1,25 +1,29 @@
 """Pool modes in which sessions share links: each client sees what it would see on a connection of its own."""
 
+import itertools
 import os
 import random
 import re
 import select
 import threading
+from collections.abc import Iterator
 
 import harness
 import replies
 import wire
 from application_forms import round_trip, shown
+from framings import Framing, framed
 from gate import NEVER, Gate, is_pinned
 from sharing_requests import Requests
 from wire import FLUSH, SYNC, bind, close_statement, execute, parse, query
 
 STANDBYS = 1
-COUNT = int(os.environ.get("PGTORII_SCRIPTS", 60))
-TEST_LIMIT = 180 + COUNT  # seconds
+COUNT = int(os.environ.get("PGTORII_SCRIPTS", 16))  # each is played in all framings
+TEST_LIMIT = 180 + len(Framing) * COUNT  # seconds
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 ONE_LINK = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1}
 PRIMARY_PID = "SELECT pg_backend_pid() FROM place FOR UPDATE"
+Case = tuple[int, Framing]  # a seed, and the framing of its script
 
 SETTINGS = ("work_mem", "DateStyle", "search_path", "extra_float_digits", "own.setting")
 PLAIN = [
@@ -111,26 +115,34 @@ def play(port: int, script: list[bytes]) -> list[list[wire.Message]]:
 
 def is_as_wanted(wanted: list[wire.Message], got: list[wire.Message], in_failed: bool) -> bool:
     """What a link does not have can't be brought into a failed transaction: it refuses all the same."""
-    errors = [[each for each in side if each.kind != "E"] for side in (wanted, got)]
-    return wanted == got or (in_failed and errors[0] == errors[1])
+    def without_refusals(messages: list[wire.Message]) -> Iterator[wire.Message]:
+        is_failed = in_failed
+        for each in messages:
+            if each.kind == "Z":
+                is_failed = each.body == b"E"
+            if each.kind != "E" or not is_failed:
+                yield each
+
+    return list(without_refusals(wanted)) == list(without_refusals(got))
 
 
-def difference(seed: int, script: list[bytes], at: int, wanted: list[wire.Message], got: list[wire.Message]) -> str:
+def difference(case: Case, script: list[bytes], at: int, wanted: list[wire.Message], got: list[wire.Message]) -> str:
     texts = "\n  ".join(shown(part) for part in script[:at + 1])
-    return f"seed {seed}, part {at}\n  {texts}\n  wanted {wanted}\n  got    {got}"
+    return f"seed {case[0]}, {case[1]}, part {at}\n  {texts}\n  wanted {wanted}\n  got    {got}"
 
 
 def check(gate: Gate, cluster, first: int, clients: int, count: int):
     wrong = []
 
     def one(number: int):
-        for seed in range(first + number * 100_000, first + number * 100_000 + count):
-            script = groups(seed, is_application=seed % 3 == 0)
+        start = first + number * 100_000
+        for seed, framing in itertools.product(range(start, start + count), Framing):
+            script = framed(groups(seed, is_application=seed % 3 == 0), framing, seed)
             wanted, got = play(cluster.primary.port, script), play(gate.port, script)
             is_failed = False
             for at, (left, right) in enumerate(zip(wanted, got, strict=True)):
                 if not is_as_wanted(left, right, is_failed):
-                    wrong.append(difference(seed, script, at, left, right))
+                    wrong.append(difference((seed, framing), script, at, left, right))
                     return
                 is_failed = left[-1].body == b"E"
 
@@ -312,35 +324,35 @@ class Turns:
         self._gate = gate
         self._primary = cluster.primary
         self._chance = chance
-        self._last_users: dict[str, int] = {}  # sessions, by the process id of the link's server
-        self._last = -1
+        self._last_users: dict[str, Case] = {}  # sessions, by the process id of the link's server
+        self._last: Case | None = None
         self.transactions = self.from_others = 0
 
     def play(self, seeds: list[int], at_once: int, is_application: bool = False) -> None:
-        """Each seed's script in a session of its own; a session in a transaction goes on until that is over. What is
-        left of the last one, when it is alone, is not played."""
-        ahead, now = list(seeds), {}
+        """Each seed's script in a session of its own for each framing; a session in a transaction goes on until that
+        is over. What is left of the last one, when it is alone, is not played."""
+        ahead, now = [(seed, framing) for framing in Framing for seed in seeds], {}
         while ahead or len(now) > 1:
             while ahead and len(now) < at_once:
-                seed = ahead.pop()
-                script = groups(seed, is_application)
+                seed, framing = ahead.pop()
+                script = framed(groups(seed, is_application), framing, seed)
                 client = wire.Wire(self._gate.port).log_in(user="postgres", database="postgres",
                                                            application_name="sharing")
-                now[seed] = (client, script, iter(enumerate(play(self._primary.port, script))))
-            others = [seed for seed in now if seed != self._last]
+                now[seed, framing] = (client, script, iter(enumerate(play(self._primary.port, script))))
+            others = [case for case in now if case != self._last]
             self._last = self._chance.choice(others if self._chance.random() < 0.99 else list(now))
             if not self._transaction(self._last, *now[self._last]):
                 now.pop(self._last)[0].close()
         for client, *_ in now.values():
             client.close()
 
-    def _transaction(self, seed: int, client: wire.Wire, script: list[bytes], ahead) -> bool:
+    def _transaction(self, case: Case, client: wire.Wire, script: list[bytes], ahead) -> bool:
         """False at the end of the script."""
         status, used = b"I", []
         for at, wanted in ahead:
             mark = self._primary.log.mark()
             got = answer_to(client, script[at])
-            assert is_as_wanted(wanted, got, status == b"E"), difference(seed, script, at, wanted, got)
+            assert is_as_wanted(wanted, got, status == b"E"), difference(case, script, at, wanted, got)
             used += re.findall(r"^(\d+)\|sharing\|.*LOG:  (?:statement|execute)", self._primary.log.since(mark),
                                re.MULTILINE)
             status = got[-1].body
@@ -348,8 +360,8 @@ class Turns:
                 break
         if used:
             self.transactions += 1
-            self.from_others += self._last_users.get(used[0], seed) != seed
-            self._last_users.update((pid, seed) for pid in used)
+            self.from_others += self._last_users.get(used[0], case) != case
+            self._last_users.update((pid, case) for pid in used)
         return status == b"I" and at + 1 < len(script)
 
 
