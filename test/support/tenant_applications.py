@@ -8,17 +8,17 @@ import application_forms as forms
 import wire
 from application_forms import Call, Statement
 from tenant_roads import PARAM, Action, Form
-from tenant_scripts import Generator, Pattern, Purpose, Step, Subject, subjects
+from tenant_scripts import Event, Generator, Pattern, Purpose, Step, Subject, subjects
 
 SET_CONFIG = re.compile(rf"set_config\('([\w.]+)', {PARAM}, (true|false)\)")
 RANGE_CONDITION = f" >= {PARAM}::int"
 APPLICATION_SHARE = 0.3
 
 
-def script_of(seed: int, version: int, has_standbys: bool) -> list[Step]:
+def script_of(seed: int, version: int, has_standbys: bool, events: frozenset[Event] = frozenset()) -> list[Step]:
     """Returns the script for a seed, which also determines whether the clients behave like web frameworks."""
     is_application = random.Random(f"kind {seed}").random() < APPLICATION_SHARE
-    return (ApplicationGenerator if is_application else Generator)(seed, version, has_standbys).script()
+    return (ApplicationGenerator if is_application else Generator)(seed, version, has_standbys, events).script()
 
 
 class ApplicationGenerator(Generator):
@@ -28,8 +28,8 @@ class ApplicationGenerator(Generator):
     SET_CONFIG_SHARE = 0.9
     LOCAL_SHARE = 0.6
 
-    def __init__(self, seed: int, version: int, has_standbys: bool):
-        super().__init__(seed, version, has_standbys)
+    def __init__(self, seed: int, version: int, has_standbys: bool, events: frozenset[Event]):
+        super().__init__(seed, version, has_standbys, events)
         self._wrapped_purposes = {Purpose.DDL}
         self._has_claims = self._rng.random() < 0.5
         if self._has_claims:

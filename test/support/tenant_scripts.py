@@ -5,14 +5,17 @@ write or run DDL. A pattern is an action, the objects that wrap it (tenant_roads
 the same patterns with their own values, so that their statements collide in the query cache.
 
 Scripts avoid behavior that is nondeterministic on a direct connection, or that the manual does not promise:
-- lock waits: one transaction writes at a time, and DDL runs while no other client is in a transaction;
+- lock waits: one transaction writes at a time, and DDL runs while no other client is in a transaction, except in
+  `Event.EARLY_DDL`;
 - cached plans for a name that a new table shadows: PostgreSQL uses the old table until it happens to plan again;
 - with standbys, writes and locks in functions that are declared safe for a standby.
 """
 
+import contextlib
 import enum
 import random
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 
 import wire
@@ -34,6 +37,19 @@ NEWER_EXPRESSIONS = {16: ["'1' IS JSON", "1_000", "json_object('t': 7 RETURNING 
 
 SESSION_STATE = ("SELECT concat_ws('|', current_user, current_setting('search_path'), "
                  "coalesce(current_setting('app.tenant', true), ''), current_setting('DateStyle'))")
+TRANSACTION_STATE = ("SELECT concat_ws('|', current_setting('transaction_isolation'), current_setting('work_mem'), "
+                     "current_setting('statement_timeout')) FROM public.one")
+
+READ_ONLY, REPEATABLE_READ = "READ ONLY", "ISOLATION LEVEL REPEATABLE READ"
+TRANSACTION_MODES = [()] * 5 + [(READ_ONLY,)] * 4 + [(REPEATABLE_READ, READ_ONLY)] * 4 + [
+    (REPEATABLE_READ,), ("ISOLATION LEVEL READ COMMITTED",), ("READ WRITE",)]
+DEFAULT_MODES = {READ_ONLY: "default_transaction_read_only = on",
+                 REPEATABLE_READ: "default_transaction_isolation = 'repeatable read'"}
+TUNING = ("SET LOCAL statement_timeout = '1h'", "SET LOCAL work_mem = '6MB'", "SET work_mem = '7MB'",
+          "SELECT set_config('statement_timeout', '2h', true)", "SELECT set_config('work_mem', '8MB', false)")
+FAILING = ("SELECT 1 / 0", "SELECT 1 / (id - 1) FROM public.one", "SELECT v FROM public.missing",
+           "SET LOCAL work_mem = 'nonsense'", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+DESTRUCTIVE_DDL = re.compile(r"TRUNCATE|DROP TABLE|CREATE OR REPLACE VIEW|ALTER TABLE \S+ ENABLE")
 
 
 class Purpose(enum.Enum):
@@ -44,20 +60,36 @@ class Purpose(enum.Enum):
     CONTROL = enum.auto()
 
 
+class Event(enum.Enum):
+    """What happens to the clients. tenant_events.py causes it, and tenant_deviations.py says what it may change."""
+    PAUSE = "pause"
+    TERMINATION = "the connections to the primary are terminated"
+    FULL_QUEUE = "the pool and its queue are full"
+    FULL_POOL = "the pool is full, and requests that wait are canceled"
+    FREE_POOL = "the pool is free again"
+    EARLY_DDL = "DDL that gives up if it must wait for an open transaction"
+
+
 @dataclass(frozen=True)
 class Step:
-    """The messages that a client sends before it waits for ReadyForQuery. An empty request is a disconnect."""
+    """The messages that a client sends before it waits for ReadyForQuery. With neither a request nor an event, the
+    client disconnects."""
     client: str
     purpose: Purpose
     shown: str
     request: bytes = field(repr=False)
     needs: tuple[Definition, ...] = ()
     transaction: int = 0  # a number that pairs a transaction's first step with its last
+    event: Event | None = None
+
+    @staticmethod
+    def of(event: Event, transaction: int = 0) -> "Step":
+        return Step("all", Purpose.CONTROL, event.value, b"", transaction=transaction, event=event)
 
 
 # pgtorii looks up the effects of a write in the background, and assumes the worst until the lookup ends. Without
 # pauses, scripts would rarely test how it uses the result.
-PAUSE = Step("all", Purpose.CONTROL, "pause", b"")
+PAUSE = Step.of(Event.PAUSE)
 
 
 def definitions_of(script: list[Step]) -> list[Definition]:
@@ -67,6 +99,12 @@ def definitions_of(script: list[Step]) -> list[Definition]:
 def expand_stubs(text: str) -> str:
     for short, full in EXPANSIONS.items():
         text = text.replace(short, full)
+    return text
+
+
+def with_stubs(text: str) -> str:
+    for short, full in EXPANSIONS.items():
+        text = text.replace(full, short)
     return text
 
 
@@ -210,9 +248,11 @@ class Generator:
     SET_CONFIG_SHARE = 0.65  # the probability that a setting is changed by set_config() rather than by SET
     LOCAL_SHARE = 0.3
 
-    def __init__(self, seed: int, version: int, has_standbys: bool):
+    def __init__(self, seed: int, version: int, has_standbys: bool, events: frozenset[Event]):
         self._rng = rng = random.Random(seed)
         self._version = version
+        self._events = events  # those that the script may have
+        self._usual_modes = rng.choice(TRANSACTION_MODES)
         self._wrappers = Wrappers(has_standbys)
         self._steps: list[Step] = []
         self._statement_names: dict[tuple, str] = {}
@@ -399,39 +439,134 @@ class Generator:
     def _end(self, client: str, number: int) -> None:
         self._query(client, self._rng.choice(("COMMIT", "COMMIT", "COMMIT", "ROLLBACK")), transaction=number)
 
+    @contextlib.contextmanager
+    def _block(self, client: str, may_set_defaults: bool = True) -> Iterator[bool]:
+        """Encloses steps in a transaction block, and yields whether it is READ ONLY. The modes are given by BEGIN, by
+        SET TRANSACTION or by the session's defaults."""
+        rng = self._rng
+        modes = self._usual_modes if rng.random() < 0.7 else rng.choice(TRANSACTION_MODES)
+        way = rng.choice(["BEGIN"] * 3 + ["SET TRANSACTION"] + ["defaults"] * may_set_defaults) if modes else "BEGIN"
+        number, listed = len(self._steps) + 1, ", ".join(modes)
+        if way == "defaults":
+            by_name = [f"SET {DEFAULT_MODES[each]}" for each in modes if each in DEFAULT_MODES]
+            for text in rng.choice((by_name, [f"SET SESSION CHARACTERISTICS AS TRANSACTION {listed}"])):
+                self._query(client, text)
+        begin = rng.choice(["BEGIN"] * 4 + ["START TRANSACTION"])
+        self._query(client, f"{begin} {listed}".strip() if way == "BEGIN" else begin, transaction=number)
+        if way == "SET TRANSACTION":
+            self._query(client, f"SET TRANSACTION {listed}")
+        yield READ_ONLY in modes
+        self._end(client, number)
+        if way == "defaults":
+            if rng.random() < 0.3:
+                self._emit(client, self._pick_pattern(Purpose.READ))
+            self._query(client, "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE")
+
     def _transaction(self, client: str, first: Pattern | None = None) -> None:
         """Adds a transaction. Other clients run meanwhile, but write only before the transaction's first write."""
         rng = self._rng
-        number = self._begin(client)
         has_written = has_savepoint = False
-        if first:
-            self._emit(client, first)
-        for _ in range(rng.randint(1, 4)):
-            other = rng.choice([each for each in self._clients if each != client])
-            operation = rng.choice(["read"] * 3 + ["write"] * 3 + ["state", "savepoint", "other reads", "other acts"])
-            if operation == "read":
-                self._read(client)
-            elif operation == "write":
-                has_written = True
-                self._emit(client, self._pick_pattern(Purpose.WRITE))
-            elif operation == "state":
-                self._emit(client, self._pick_pattern(Purpose.STATE))
-            elif operation == "savepoint" and not has_savepoint:
-                has_savepoint = True
-                self._query(client, "SAVEPOINT here")
-                self._emit(client, self._pick_pattern(Purpose.STATE))
-            elif operation == "other reads":
-                self._read(other)
-            else:
-                self._emit(other, self._pick_pattern(Purpose.STATE) if has_written
-                           else self._pick_pattern(Purpose.WRITE))
-            if has_savepoint and rng.random() < 0.5:
-                has_savepoint = False
-                if rng.random() < 0.2:
-                    self._query(client, "SELECT 1 / 0")
-                self._query(client, rng.choice(("ROLLBACK TO here", "ROLLBACK TO here", "RELEASE here")))
-                self._read(client)
-        self._end(client, number)
+        with self._block(client) as is_read_only:
+            if first:
+                self._emit(client, first)
+            elif rng.random() < 0.5:
+                self._emit(client, self._pick_pattern(Purpose.READ))
+            for _ in range(rng.randint(1, 4)):
+                other = rng.choice([each for each in self._clients if each != client])
+                operation = rng.choice(["read"] * 5 + ["write"] * (1 if is_read_only else 5)
+                                       + ["state", "tuning", "savepoint", "other acts"] * 2
+                                       + ["other reads", "chain", "error"])
+                if operation == "read":
+                    self._read(client)
+                elif operation == "write":
+                    has_written = True
+                    self._emit(client, self._pick_pattern(Purpose.WRITE))
+                elif operation == "state":
+                    self._emit(client, self._pick_pattern(Purpose.STATE))
+                elif operation == "tuning":
+                    self._query(client, rng.choice(TUNING))
+                    self._query(client, TRANSACTION_STATE, Purpose.READ)
+                elif operation == "savepoint" and not has_savepoint:
+                    has_savepoint = True
+                    self._query(client, "SAVEPOINT here")
+                    self._emit(client, self._pick_pattern(rng.choice((Purpose.STATE, Purpose.STATE, Purpose.READ))))
+                elif operation == "other reads":
+                    self._read(other)
+                elif operation == "chain":
+                    has_savepoint = False
+                    self._query(client, rng.choice(("COMMIT AND CHAIN", "COMMIT AND CHAIN", "ROLLBACK AND CHAIN")))
+                    self._query(client, TRANSACTION_STATE, Purpose.READ)
+                elif operation == "error":
+                    self._query(client, rng.choice(FAILING))
+                else:
+                    self._emit(other, self._pick_pattern(Purpose.STATE if has_written else Purpose.WRITE))
+                    self._emit(client, self._pick_pattern(Purpose.READ))
+                if has_savepoint and rng.random() < 0.5:
+                    has_savepoint = False
+                    if rng.random() < 0.3:
+                        self._query(client, rng.choice(FAILING))
+                    self._query(client, rng.choice(("ROLLBACK TO here", "ROLLBACK TO here", "RELEASE here")))
+                    self._read(client)
+
+    def _short_transactions(self, client: str) -> None:
+        """pgtorii defers BEGIN from a session's fourth transaction on."""
+        for _ in range(3):
+            with self._block(client, may_set_defaults=False):
+                self._emit(client, self._pick_pattern(Purpose.READ))
+        self._transaction(client)
+
+    # Events -----------------------------------------------------------------------------------------------------------
+
+    def _terminate(self, client: str) -> None:
+        if self._states and self._rng.random() < 0.8:
+            self._change_state(client)
+            self._pause()
+        self._steps.append(Step.of(Event.TERMINATION))
+        self._query(client, SESSION_STATE, Purpose.READ)
+        self._emit(self._rng.choice(self._clients), self._pick_pattern(Purpose.STATE, Purpose.WRITE))
+
+    def _refuse(self, client: str) -> None:
+        """The pool is full when a request arrives. The client goes on, whatever the answer is."""
+        rng = self._rng
+        number = -len(self._steps) - 1  # differs from that of the transaction
+        self._steps.append(Step.of(rng.choice((Event.FULL_QUEUE, Event.FULL_POOL)), number))
+        free_pool = Step.of(Event.FREE_POOL, number)
+        if rng.random() < 0.5:
+            self._emit(client, self._pick_pattern(rng.choice((Purpose.STATE, Purpose.READ, Purpose.WRITE))))
+            self._steps.append(free_pool)
+            self._query(client, SESSION_STATE, Purpose.READ)
+        else:
+            patterns = [self._pick_pattern(each) for each in rng.choice([
+                (), (Purpose.WRITE,), (Purpose.READ, Purpose.WRITE), (Purpose.STATE, Purpose.WRITE)])]
+            free_at = rng.randint(0, len(patterns) + 1)
+            with self._block(client, may_set_defaults=False):
+                for pattern in patterns[:free_at]:
+                    self._emit(client, pattern)
+                if free_at <= len(patterns):
+                    self._steps.append(free_pool)
+                for pattern in patterns[free_at:]:
+                    self._emit(client, pattern)
+            if free_at > len(patterns):
+                self._steps.append(free_pool)
+        self._read_all(client, 1)
+
+    def _destructive_ddl(self) -> list[str]:
+        return [text for subject in self._subjects for text in subject.ddl if DESTRUCTIVE_DDL.match(text)]
+
+    def _change_catalog_early(self, client: str) -> None:
+        """Tries DDL after a transaction has read, and again when it has ended. On one server, only the second attempt
+        gets past the transaction's locks."""
+        text = self._rng.choice(self._destructive_ddl())
+        number = -len(self._steps) - 1
+        with self._block(client, may_set_defaults=False) as is_read_only:
+            self._read_all(client, 1)
+            self._query(ADMINISTRATOR, f"SET LOCAL lock_timeout = '20ms'; {text}", Purpose.DDL, transaction=number,
+                        event=Event.EARLY_DDL)
+            for _ in range(2):
+                self._emit(client, self._pick_pattern(Purpose.READ, *[Purpose.WRITE] * (not is_read_only)))
+        self._query(ADMINISTRATOR, text, Purpose.DDL, transaction=number)
+
+    # Scripts ----------------------------------------------------------------------------------------------------------
 
     def _change_state(self, client: str) -> None:
         pattern = self._pick_pattern(Purpose.STATE)
@@ -489,7 +624,8 @@ class Generator:
 
     def script(self) -> list[Step]:
         rng = self._rng
-        operations = [(self._read, 2), (self._transaction, 1), (self._reset_session, 0.7)]
+        operations = [(self._read, 2), (self._transaction, 3), (self._short_transactions, 0.7),
+                      (self._reset_session, 0.7)]
         if self._states:
             operations += [(self._change_state, 3), (self._undo_state, 0.7)]
             for client in self._clients:
@@ -499,7 +635,13 @@ class Generator:
             operations.append((self._write, 6))
         if self._patterns[Purpose.DDL]:
             operations.append((lambda _: self._change_catalog(), 3))
-        length = rng.randint(25, 45)
+        if Event.TERMINATION in self._events and rng.random() < 0.4:
+            operations.append((self._terminate, 4))
+        if Event.FULL_POOL in self._events and rng.random() < 0.5:
+            operations.append((self._refuse, 5))
+        if Event.EARLY_DDL in self._events and self._destructive_ddl():
+            operations.append((self._change_catalog_early, 5))
+        length = rng.randint(30, 55)
         while len(self._steps) < length:
             (operation,) = rng.choices(*zip(*operations, strict=True))
             operation(rng.choice(self._clients))

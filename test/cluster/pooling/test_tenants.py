@@ -2,29 +2,38 @@
 
 PGTORII_SEED is the first seed, PGTORII_SCRIPTS the number of scripts. A seed also chooses the configuration; with the
 server's version it makes the script. The test ends after PGTORII_FAILURES failing scripts, each of which is shortened
-and printed. tenant_scripts.py and tenant_applications.py generate the scripts.
+and printed. tenant_scripts.py and tenant_applications.py generate the scripts, and each is played in all framings of
+framings.py. tenant_deviations.py has the exceptions.
 """
 
+import collections
 import contextlib
 import itertools
 import os
-import time
 from dataclasses import dataclass
 
 import harness
 import tenant_schema
+from framings import Framing
 from gate import Gate
 from tenant_applications import script_of
+from tenant_deviations import Deviations
+from tenant_events import GATE_SETTINGS, Events
+from tenant_framings import in_framing
 from tenant_play import Difference, Player, compare, shrink
 from tenant_roads import WRITE_FUNCTION_LIST
-from tenant_scripts import CLIENTS, Step
+from tenant_scripts import CLIENTS, Event, Step
 
 STANDBYS = 0  # the module's cluster gives the expected answers: no pgtorii uses it
-SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 360))
+SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 64))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 FAILURES_MAX = int(os.environ.get("PGTORII_FAILURES", 1))
 TRIES = 5  # to make a script fail again: which connection a client gets depends on timing
-TEST_LIMIT = 180 + SCRIPT_COUNT + 120 * FAILURES_MAX  # seconds
+TEST_LIMIT = 180 + len(Framing) * SCRIPT_COUNT + 120 * FAILURES_MAX  # seconds
+POOL_MODES = ("session", "transaction")
+DRIVER_TRANSACTIONS = "load_balance_driver_transactions"
+REPEATABLE_READ = "load_balance_repeatable_read"
+BOTH = (DRIVER_TRANSACTIONS, REPEATABLE_READ)
 
 
 @dataclass(frozen=True)
@@ -33,6 +42,20 @@ class Configuration:
     pool_mode: str
     has_cache: bool
     has_function_list: bool
+    turned_on: tuple[str, ...] = ()  # parameters that balance more transactions
+    replay_delay: int = 0  # milliseconds
+
+    @property
+    def events(self) -> frozenset[Event]:
+        """In session pooling, a full pool delays logins and not requests. Without causal reads, a commit of DDL would
+        wait for the standby."""
+        return frozenset([Event.TERMINATION, *[Event.FULL_POOL] * (self.pool_mode == "transaction"),
+                          *[Event.EARLY_DDL] * (DRIVER_TRANSACTIONS in self.turned_on
+                                                and self.standby == "causal_reads")])
+
+    def deviations(self) -> Deviations:
+        return Deviations(balances_driver_transactions=DRIVER_TRANSACTIONS in self.turned_on,
+                          balances_repeatable_read=REPEATABLE_READ in self.turned_on)
 
     def settings(self) -> dict:
         # Every client may be pinned, and the pool has no spare connection.
@@ -41,15 +64,22 @@ class Configuration:
                 **({"write_function_list": WRITE_FUNCTION_LIST, "load_balance_after_set_config": "on"}
                    if self.has_function_list else {}),
                 **({"causal_reads": "global", "causal_reads_poll": 1, "causal_reads_by_table": "on"}
-                   if self.standby == "causal_reads" else {})}
+                   if self.standby == "causal_reads" else {}),
+                **dict.fromkeys(self.turned_on, "on")}
 
     def __str__(self):
-        return f"standby: {self.standby}; " + ", ".join(f"{name} = {value}" for name, value in self.settings().items())
+        return (f"standby: {self.standby}, {self.replay_delay} ms behind; "
+                + ", ".join(f"{name} = {value}" for name, value in self.settings().items()))
 
 
 # Seeds rotate through this list. More can go wrong with the cache, so its configurations are listed twice.
 CONFIGURATIONS = [Configuration(*each) for each in itertools.product(
-    ("none", "remote_apply", "causal_reads"), ("session", "transaction"), (False, True, True), (False, True))]
+    ("none", "remote_apply", "causal_reads"), POOL_MODES, (False, True, True), (False, True))]
+CONFIGURATIONS += [Configuration("causal_reads", *each, turned_on, replay_delay)
+                   for turned_on, replay_delay in (((DRIVER_TRANSACTIONS,), 0), (BOTH, 0), (BOTH, 10))
+                   for each in itertools.product(POOL_MODES, (False, True), (False, True))]
+CONFIGURATIONS += [Configuration(standby, pool_mode, False, False, (parameter,)) for pool_mode in POOL_MODES
+                   for standby, parameter in (("remote_apply", DRIVER_TRANSACTIONS), ("causal_reads", REPEATABLE_READ))]
 
 
 def set_up_servers(cluster: harness.Cluster, lock_timeout: str) -> None:
@@ -88,31 +118,27 @@ def seeds(share: int = 1) -> range:
 class ProxyUnderTest:
     """The pgtorii under test. It is restarted after a difference, which may have left state on its connections."""
 
-    def __init__(self, gate: Gate, oracle: Player):
+    def __init__(self, gate: Gate, configuration: Configuration, oracle: Player):
         self._gate = gate
+        self._configuration = configuration
         self._oracle = oracle
-        self._observer = gate.cluster.primary.session()
-        self._player = Player(gate.port, pause=self._pause)
+        self._connect()
+
+    def _connect(self) -> None:
+        self._events = Events(self._gate)
+        self._player = Player(self._gate.port, events=self._events)
 
     def close(self) -> None:
         self._player.close()
-        self._observer.close()
+        self._events.close()
 
-    def _pause(self) -> None:
-        """Waits briefly for pgtorii's internal queries on the primary. No correct result depends on this wait."""
-        for _ in range(100):
-            time.sleep(0.002)
-            if not self._observer.one("SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE pid <> pg_backend_pid() "
-                                      "AND backend_type = 'client backend' AND coalesce(state, '') NOT LIKE 'idle%'"):
-                return
-
-    def try_script(self, script: list[Step]) -> Difference | None:
-        found = compare(script, self._oracle, self._player)
+    def try_script(self, script: list[Step], counts: collections.Counter | None = None) -> Difference | None:
+        found = compare(script, self._oracle, self._player, self._configuration.deviations(), counts)
         if found:
-            self._player.close()
+            self.close()
             self._gate.stop()
             self._gate.start()
-            self._player = Player(self._gate.port, pause=self._pause)
+            self._connect()
         return found
 
     def try_alone(self, script: list[Step]) -> Difference | None:
@@ -135,13 +161,15 @@ def test_scripts_have_the_same_results_on_two_servers(cluster):
     with (cluster_with("none") as twin, contextlib.closing(Player(twin.primary.port)) as tested,
           contextlib.closing(Player(cluster.primary.port, reuses_connections=True)) as oracle):
         for seed in seeds(share=10):
-            found = compare(script_of(seed, version, has_standbys=seed % 2 == 0), oracle, tested)
-            assert not found, f"seed {seed}:\n{found}"
+            script = script_of(seed, version, has_standbys=seed % 2 == 0, events=frozenset(Event))
+            for framing in Framing:
+                found = compare(in_framing(script, framing, seed), oracle, tested)
+                assert not found, f"seed {seed}, {framing}:\n{found}"
 
 
 def test_scripts_through_pgtorii_match_a_direct_connection(cluster):
     version = major_version_of(cluster)
-    failed, hits = [], 0
+    failed, hits, deviations = [], 0, collections.Counter()
     with contextlib.ExitStack() as stack:
         oracle = stack.enter_context(contextlib.closing(Player(cluster.primary.port, reuses_connections=True)))
         clusters: dict[str, harness.Cluster] = {}
@@ -153,13 +181,19 @@ def test_scripts_through_pgtorii_match_a_direct_connection(cluster):
             if configuration.standby not in clusters:
                 clusters[configuration.standby] = stack.enter_context(cluster_with(configuration.standby))
             servers = clusters[configuration.standby]
-            with (Gate(servers, weights=(0, 1) if servers.standbys else (1,), **configuration.settings()) as gate,
-                  contextlib.closing(ProxyUnderTest(gate, oracle)) as trial):
+            for standby in servers.standbys:
+                standby.set("recovery_min_apply_delay", str(configuration.replay_delay))
+            with (Gate(servers, weights=(0, 1) if servers.standbys else (1,), **GATE_SETTINGS,
+                       **configuration.settings()) as gate,
+                  contextlib.closing(ProxyUnderTest(gate, configuration, oracle)) as trial):
                 for seed in own_seeds:
-                    if found := trial.try_script(script_of(seed, version, bool(servers.standbys))):
-                        failed.append(seed)
-                        print(f"seed {seed}, PostgreSQL {version}, {configuration}", flush=True)
-                        print(trial.report(seed, found), flush=True)
+                    script = script_of(seed, version, bool(servers.standbys), configuration.events)
+                    for framing in Framing:
+                        if found := trial.try_script(in_framing(script, framing, seed), deviations):
+                            failed.append(seed)
+                            print(f"seed {seed}, {framing}, PostgreSQL {version}, {configuration}", flush=True)
+                            print(trial.report(seed, found), flush=True)
+                            break
                     if len(failed) >= FAILURES_MAX:
                         break
                 if configuration.has_cache:
@@ -167,6 +201,9 @@ def test_scripts_through_pgtorii_match_a_direct_connection(cluster):
                         hits += int(session.rows("SHOW POOL_CACHE")[0][0])
             if len(failed) >= FAILURES_MAX:
                 break
+    print(f"accepted deviations: {dict(deviations)}")
     assert not failed, f"{len(failed)} scripts were answered wrongly, as printed above: seeds {failed}"
     print(f"{hits} reads were answered from the cache")
-    assert hits > 0 or SCRIPT_COUNT < 4 * len(CONFIGURATIONS)
+    if SCRIPT_COUNT >= len(CONFIGURATIONS) and not Gate.sanitizer:
+        assert hits > 0
+        assert {"FATAL 57P01", "ERROR 53300", "ERROR 57014"} <= set(deviations), "an event has had no effect"
