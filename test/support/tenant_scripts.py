@@ -49,6 +49,13 @@ TUNING = ("SET LOCAL statement_timeout = '1h'", "SET LOCAL work_mem = '6MB'", "S
           "SELECT set_config('statement_timeout', '2h', true)", "SELECT set_config('work_mem', '8MB', false)")
 FAILING = ("SELECT 1 / 0", "SELECT 1 / (id - 1) FROM public.one", "SELECT v FROM public.missing",
            "SET LOCAL work_mem = 'nonsense'", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+SET_UP = ("SET search_path = north, public", "SET search_path = south, public", "SET TIME ZONE 'Asia/Tokyo'",
+          "SET timezone = 'GMT'", "SET DateStyle = 'SQL, DMY'", "SET client_encoding = 'LATIN1'", "SET NAMES 'UTF8'",
+          "SET work_mem = '9MB'", "SET extra_float_digits = 3", "SET client_min_messages = error",
+          "SET statement_timeout = '3h'", "SET timezone = 'nowhere'", "RESET search_path")
+SET_UP_STATE = "SELECT concat_ws('|', {}) FROM public.one".format(", ".join(f"current_setting('{name}')" for name in (
+    "search_path", "TimeZone", "DateStyle", "client_encoding", "work_mem", "extra_float_digits", "client_min_messages",
+    "statement_timeout")))
 DESTRUCTIVE_DDL = re.compile(r"TRUNCATE|DROP TABLE|CREATE OR REPLACE VIEW|ALTER TABLE \S+ ENABLE")
 
 
@@ -404,12 +411,16 @@ class Generator:
             self._emit(client, Pattern(Purpose.STATE, lambda _, rng: undo_action(state, rng),
                                        self._rng.getrandbits(32)))
 
-    def _reset_session(self, client: str) -> None:
+    def _disconnect(self, client: str) -> None:
         self._prepared[client].clear()
+        self._steps.append(Step(client, Purpose.CONTROL, "disconnects", b""))
+
+    def _reset_session(self, client: str) -> None:
         if self._rng.random() < 0.4:
+            self._prepared[client].clear()
             self._query(client, "DISCARD ALL", Purpose.STATE)
         else:
-            self._steps.append(Step(client, Purpose.CONTROL, "disconnects", b""))
+            self._disconnect(client)
 
     def _change_catalog(self) -> None:
         pattern = self._pick_pattern(Purpose.DDL)
@@ -514,6 +525,20 @@ class Generator:
             with self._block(client, may_set_defaults=False):
                 self._emit(client, self._pick_pattern(Purpose.READ))
         self._transaction(client)
+
+    def _short_session(self, client: str) -> None:
+        """Connects for one web request, as PHP applications do. FOR SHARE shows the settings on the primary."""
+        rng = self._rng
+        self._disconnect(client)
+        for text in rng.sample(SET_UP, rng.randint(1, 4)):
+            self._query(client, text, Purpose.STATE)
+        for _ in range(rng.choice((1, 2))):
+            with self._block(client, may_set_defaults=False) if rng.random() < 0.7 else contextlib.nullcontext():
+                self._query(client, SET_UP_STATE, Purpose.READ)
+                self._emit(client, self._pick_pattern(rng.choice((Purpose.READ, Purpose.READ, Purpose.WRITE))))
+                if rng.random() < 0.4:
+                    self._query(client, f"{SET_UP_STATE} FOR SHARE", Purpose.READ)
+        self._query(client, SET_UP_STATE + rng.choice(("", " FOR SHARE")), Purpose.READ)
 
     # Events -----------------------------------------------------------------------------------------------------------
 
@@ -625,7 +650,7 @@ class Generator:
     def script(self) -> list[Step]:
         rng = self._rng
         operations = [(self._read, 2), (self._transaction, 3), (self._short_transactions, 0.7),
-                      (self._reset_session, 0.7)]
+                      (self._reset_session, 0.7), (self._short_session, 2)]
         if self._states:
             operations += [(self._change_state, 3), (self._undo_state, 0.7)]
             for client in self._clients:
