@@ -28,6 +28,7 @@ bool concerns_only_rows(const routing::statement_facts& statement)
     case explain:
     case explain_route:
     case copy_to:
+    case maintenance:
     case notify: return true;
     default: return routing::writes_rows(statement);
     }

@@ -1161,11 +1161,17 @@ def test_a_setting_that_can_not_be_brought_is_told(cluster):
         cluster.primary.run("DROP ROLE gone")
         write = "INSERT INTO untouched VALUES (1)"
         for asked in (query(write), run(write) + SYNC, run(write) + run(write) + SYNC, query(f"{write}; {write}"),
-                      query("VACUUM untouched"), query("BEGIN"), query("BEGIN ISOLATION LEVEL SERIALIZABLE"),
-                      run("BEGIN") + SYNC):
+                      query("VACUUM untouched")):
             told = first.ask(asked)
             assert (told.error["C"], told.status) == ("22023", "I"), (asked, told.kinds)
             assert second.query("SELECT count(*) FROM untouched").one == "0", asked
+        for begin in (query("BEGIN"), query("BEGIN ISOLATION LEVEL SERIALIZABLE"), run("BEGIN") + SYNC):
+            begun = first.ask(begin)
+            assert (begun.tags, begun.status) == (["BEGIN"], "T"), (begin, begun.kinds)
+            told = first.query(write)
+            assert (told.error["C"], told.status) == ("22023", "E"), (begin, told.kinds)
+            assert first.query("COMMIT").tags == ["ROLLBACK"], begin
+            assert second.query("SELECT count(*) FROM untouched").one == "0", begin
 
 
 def test_what_runs_alone_is_brought_alone(cluster):
