@@ -215,6 +215,8 @@ verdict judge::judge_statement(session& of, const event& what)
     case routing::target::primary:
     case routing::target::balanced: break;
     }
+    if (why.target == routing::target::balanced && !routing::is_independent_of_snapshot(first))
+        of.tracker.note_snapshot(true);
     of.tracker.sent(*facts, rules, {.catalog = catalog.get(), .prepared = prepared.get()});
     of.pending.facts = facts;
     return {why, why.target == routing::target::primary ? &primary_ : of.balanced};

@@ -450,7 +450,7 @@ void note_message_sent(send_access session, server_link& link, const request_mes
     if (is_on_standby && item.statement && item.statement->facts &&
         takes_snapshot(item.statement->facts->first())) {
         session.transaction().note_read_elsewhere();
-        session.record().tracker.note_snapshot(true);
+        if (item.type == 'P' || item.type == 'B') session.record().tracker.note_snapshot(true);
     }
     if (is_on_standby && (item.type == 'B' || item.type == 'E') && item.name_bytes == 0)
         work.standby.note_unnamed_portal(item.type == 'B' || item.max_rows != 0);

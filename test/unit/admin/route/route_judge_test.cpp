@@ -100,6 +100,14 @@ TEST_CASE("A session's transactions are followed as if all went well")
     CHECK(them.of().session_count() == 1);
 }
 
+TEST_CASE("A REPEATABLE READ transaction is predicted to stay on its standby")
+{
+    judged them{"causal_reads = global\nload_balance_repeatable_read = on"};
+    them.say("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
+    CHECK(them.say("SELECT * FROM t") == balanced);
+    CHECK(them.say("SELECT * FROM u") == balanced);
+}
+
 TEST_CASE("A failure that the log tells of fails the transaction")
 {
     judged them;
