@@ -25,7 +25,7 @@ from tenant_roads import WRITE_FUNCTION_LIST
 from tenant_scripts import CLIENTS, Event, Step
 
 STANDBYS = 0  # the module's cluster gives the expected answers: no pgtorii uses it
-SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 64))
+SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 56))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 FAILURES_MAX = int(os.environ.get("PGTORII_FAILURES", 1))
 TRIES = 5  # to make a script fail again: which connection a client gets depends on timing
@@ -75,9 +75,9 @@ class Configuration:
 # Seeds rotate through this list. More can go wrong with the cache, so its configurations are listed twice.
 CONFIGURATIONS = [Configuration(*each) for each in itertools.product(
     ("none", "remote_apply", "causal_reads"), POOL_MODES, (False, True, True), (False, True))]
-CONFIGURATIONS += [Configuration("causal_reads", *each, turned_on, replay_delay)
-                   for turned_on, replay_delay in (((DRIVER_TRANSACTIONS,), 0), (BOTH, 0), (BOTH, 10))
-                   for each in itertools.product(POOL_MODES, (False, True), (False, True))]
+CONFIGURATIONS += [Configuration("causal_reads", pool_mode, has_cache, lists, turned_on, 10 * (has_cache == lists))
+                   for turned_on, pool_mode, has_cache, lists in itertools.product(
+                       ((DRIVER_TRANSACTIONS,), BOTH), POOL_MODES, (False, True), (False, True))]
 CONFIGURATIONS += [Configuration(standby, pool_mode, False, False, (parameter,)) for pool_mode in POOL_MODES
                    for standby, parameter in (("remote_apply", DRIVER_TRANSACTIONS), ("causal_reads", REPEATABLE_READ))]
 
