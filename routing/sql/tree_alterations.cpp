@@ -52,6 +52,9 @@ void add_dropped(const tree_object& drop, relation_names& into)
         if (has_rows(type) && each["List"].get(object) == simdjson::SUCCESS) {
             const auto name = name_in(object, "items");
             into.push_back(joined(name.schema(), name.last()));
+        } else if (type == "OBJECT_POLICY" && each["List"].get(object) == simdjson::SUCCESS) {
+            // The policy's own name comes last.
+            into.emplace_back(name_in(object, "items").schema());
         } else if (type == "OBJECT_SCHEMA" && each["String"].get(object) == simdjson::SUCCESS) {
             into.push_back(std::string{text_in(object, "sval")} + '.');
         }
@@ -88,6 +91,7 @@ bool alters_its_relation(std::string_view type, const tree_object& node)
     if (type == "AlterTableStmt")
         return std::ranges::any_of(items_in(node, "cmds"), takes_something_away);
     if (type == "AlterObjectSchemaStmt") return has_rows(text_in(node, "objectType"));
+    if (type == "RuleStmt") return flag_in(node, "replace");
     if (type == "RefreshMatViewStmt") return !flag_in(node, "concurrent");
     const auto renamed = type == "RenameStmt" ? text_in(node, "renameType") : "";
     return has_rows(renamed) || renamed == "OBJECT_COLUMN";
@@ -100,6 +104,8 @@ std::vector<std::string> altered_relations(std::string_view type, const tree_obj
     relation_names found;
     if (alters_its_relation(type, node)) {
         add_range_var(node["relation"], found);
+    } else if (type == "AlterPolicyStmt") {
+        add_range_var(node["table"], found);
     } else if (type == "TruncateStmt") {
         for (const auto& each : items_in(node, "relations")) add_range_var(each["RangeVar"], found);
     } else if (type == "ViewStmt" && flag_in(node, "replace")) {

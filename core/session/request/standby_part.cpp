@@ -11,6 +11,18 @@ void standby_part::note_read(table_names tables, std::uint64_t version)
     for (const auto& each : tables) tables_.try_emplace(each, version);
 }
 
+void standby_part::note_member(const std::string& table, table_names trees)
+{
+    for (const auto& tree : trees) members_.emplace(tree, table);
+}
+
+void standby_part::add_members(table_names trees, std::vector<std::string>& tables) const
+{
+    for (const auto& [tree, table] : members_) {
+        if (std::ranges::find(trees, tree) != trees.end()) tables.push_back(table);
+    }
+}
+
 void standby_part::note_locked(table_names tables)
 {
     for (const auto& each : tables) tables_.insert_or_assign(each, locked);

@@ -7,9 +7,12 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -23,6 +26,7 @@ public:
     void clear()
     {
         if (!tables_.empty()) tables_.clear();
+        if (!members_.empty()) members_.clear();
         oldest_read_ = 0;
         first_query_ = 0;
         has_unfinished_portal_ = false;
@@ -31,6 +35,11 @@ public:
 
     /// Records a read that was routed when altered_tables had this version.
     void note_read(table_names tables, std::uint64_t version);
+    /// Records that a read has reached a table as a member of one of these partition or inheritance
+    /// trees. The catalog no longer shows that after the table has left its tree.
+    void note_member(const std::string& table, table_names trees);
+    /// Appends the recorded members of the trees to `tables`.
+    void add_members(table_names trees, std::vector<std::string>& tables) const;
     /// Records a statement on the primary, whose locks make DDL wait from now on.
     void note_locked(table_names tables);
     bool has_reads() const { return oldest_read_ != 0; }
@@ -63,6 +72,7 @@ private:
     static constexpr std::uint64_t locked = 0;
 
     std::map<std::string, std::uint64_t, std::less<>> tables_;  // the versions of their first reads
+    std::set<std::pair<std::string, std::string>> members_;     // tree and table
     std::uint64_t oldest_read_ = 0;
     std::uint64_t first_query_ = 0;
     std::optional<runtime::deadline> idle_limit_;

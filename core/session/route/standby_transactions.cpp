@@ -1,10 +1,13 @@
 #include "core/session/route/standby_transactions.hpp"
 
+#include "core/runtime/log/log_text.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/route/remembered_writes.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/message.hpp"
 
 #include <fmt/format.h>
 
@@ -48,6 +51,32 @@ std::vector<std::string> tables_used_by(analysis_access session,
     return tables;
 }
 
+/// Records the tables that a read on a standby reaches through a parent.
+void note_members(analysis_access session, const routing::query_facts_ptr& facts)
+{
+    const auto query = query_run_by(session, facts);
+    const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
+    if (!catalog || catalog->trees.empty()) return;
+    for (const auto& table : catalog->tables) {
+        const auto is_table = [&table](const std::string& name) {
+            return may_be_same_table(name, table);
+        };
+        if (std::ranges::none_of(query->first().relations, is_table))
+            session.work().standby.note_member(table, catalog->trees);
+    }
+}
+
+/// Like tables_used_by(), with the former members of their trees that the transaction has read.
+std::vector<std::string> tables_used_again_by(analysis_access session,
+                                              const routing::query_facts_ptr& facts)
+{
+    auto tables = tables_used_by(session, facts);
+    const auto query = query_run_by(session, facts);
+    const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
+    if (catalog) session.work().standby.add_members(catalog->trees, tables);
+    return tables;
+}
+
 /// Records the relations that DDL names. The catalog cache may know their schemas and partitions.
 void note_altered(analysis_access session, const routing::query_facts& ddl)
 {
@@ -88,9 +117,17 @@ void note_alterations(analysis_access session, const routing::query_facts_ptr& f
 
 /// Returns the queries that the request starts in the current transaction. Null stands for an
 /// unknown one.
-std::vector<routing::query_facts_ptr> queries_started_by(const unit_at_work& work,
-                                                         const unit& request)
+std::vector<routing::query_facts_ptr>
+queries_started_by(const client& client, const unit_at_work& work, const unit& request)
 {
+    if (request.bytes == 0) {
+        // A Query inside an extended request is streamed, and not analyzed before.
+        const auto message = protocol::whole_message(client.unread());
+        if (!message || message->type != 'Q') return {nullptr};
+        const auto text = protocol::as_text(message->body);
+        return {
+            client.home.facts.find_or_analyze(text.substr(0, text.find('\0')), client.text_rules)};
+    }
     if (!request.is_whole) return {nullptr};
     if (request.type == unit::kind::query) return {work.facts};
     std::vector<routing::query_facts_ptr> found;
@@ -196,6 +233,7 @@ void note_tables(analysis_access session, const routing::query_facts_ptr& facts,
     const auto version = work.way.tables_version;
     work.standby.note_read(tables_used_by(session, facts),
                            version != 0 ? version : client.catalog().altered_tables.version());
+    note_members(session, facts);
 }
 
 std::optional<protocol::pg_error> conflict_of(analysis_access session, const unit& request,
@@ -205,7 +243,7 @@ std::optional<protocol::pg_error> conflict_of(analysis_access session, const uni
     const auto& tracker = session.record().tracker;
     if (tracker.unit_ends_transaction() || session.transaction().status() == 'I')
         return std::nullopt;
-    const auto queries = queries_started_by(work, request);
+    const auto queries = queries_started_by(session.client(), work, request);
     // In a failed transaction, the server itself rejects the first statement, and skips the rest.
     const bool may_recover =
         queries.empty() || !queries.front() ||
@@ -220,7 +258,7 @@ std::optional<protocol::pg_error> conflict_of(analysis_access session, const uni
     for (const auto& each : queries) {
         if (!each) continue;
         const auto* const table =
-            work.standby.find_altered(tables_used_by(session, each),
+            work.standby.find_altered(tables_used_again_by(session, each),
                                       session.client().catalog().altered_tables, work.altering);
         if (!table) continue;
         return protocol::pg_error{

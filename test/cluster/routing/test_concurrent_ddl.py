@@ -19,6 +19,8 @@ OBJECTS = """
     CREATE VIEW app.v AS SELECT i FROM app.t; CREATE MATERIALIZED VIEW app.m AS SELECT 1 AS i;
     CREATE UNIQUE INDEX ON app.m (i);
     CREATE TABLE app.p (i int, j int) PARTITION BY LIST (i); CREATE TABLE app.p1 PARTITION OF app.p DEFAULT;
+    CREATE TABLE app.p2 PARTITION OF app.p FOR VALUES IN (2);
+    CREATE TABLE app.base (i int); CREATE TABLE app.heir () INHERITS (app.base); CREATE POLICY rule ON app.t USING (true);
     CREATE FUNCTION app.wipe() RETURNS void LANGUAGE sql AS 'TRUNCATE app.t'"""
 
 
@@ -48,7 +50,11 @@ def test_a_table_that_was_emptied_replaced_or_altered_cannot_be_used_again(clust
         "ALTER TABLE app.t ALTER j TYPE text", "ALTER TABLE t RENAME j TO k", "DROP SCHEMA app CASCADE",
         "ALTER TABLE t RENAME TO old; CREATE TABLE t (i int, j int)", "DO 'BEGIN ALTER TABLE t DROP j; END'")]
     cases += [("v", "TRUNCATE t"), ("v", "CREATE OR REPLACE VIEW v AS SELECT 2 AS i"),
-              ("m", "REFRESH MATERIALIZED VIEW m"), ("p", "TRUNCATE p1"), ("p1", "ALTER TABLE p DROP j")]
+              ("m", "REFRESH MATERIALIZED VIEW m"), ("p", "TRUNCATE p1"), ("p1", "ALTER TABLE p DROP j"),
+              ("p", "DROP TABLE p1"), ("p", "DROP TABLE p1, p2"), ("base", "DROP TABLE heir"),
+              ("base", "ALTER TABLE heir NO INHERIT base"), ("t", "ALTER POLICY rule ON t USING (false)"),
+              ("t", "DROP POLICY rule ON app.t"),
+              ("v", 'CREATE OR REPLACE RULE "_RETURN" AS ON SELECT TO v DO INSTEAD SELECT 2 AS i')]
     for mode in MODES:
         with clients_of(cluster, pool_mode=mode) as (reader, admin):
             for table, ddl in cases:
@@ -63,7 +69,8 @@ def test_a_table_that_was_emptied_replaced_or_altered_cannot_be_used_again(clust
 def test_every_framing_gets_the_error(cluster):
     update, insert = "UPDATE t SET j = 2", "INSERT INTO other VALUES (1)"
     framings = ([wire.query(update)], [wire.ask(update)], [batch(insert, update)], [wire.query(f"{insert}; {update}")],
-                [b"".join(messages(insert)) + wire.FLUSH + wire.ask(update)], [wire.ask(insert), wire.ask(update)])
+                [b"".join(messages(insert)) + wire.FLUSH + wire.ask(update)], [wire.ask(insert), wire.ask(update)],
+                [wire.close_portal("p") + wire.query(read())], [wire.close_statement("s") + wire.query(update)])
     with clients_of(cluster) as (reader, admin):
         for requests in framings:
             read_on_standby(cluster, reader, admin)
@@ -72,6 +79,14 @@ def test_every_framing_gets_the_error(cluster):
             answer = [reader.answer() for _ in requests][-1]
             assert (answer.error["C"], answer.status) == ("40001", "E"), requests
             reader.query("ROLLBACK")
+
+
+def test_a_query_inside_an_extended_request_gets_the_error(cluster):
+    with clients_of(cluster) as (reader, admin):
+        read_on_standby(cluster, reader, admin)
+        admin.query("TRUNCATE t")
+        reader.send(*messages("INSERT INTO other VALUES (1)"), wire.query(read()))
+        assert reader.answer(until="E").error["C"] == "40001"
 
 
 def test_a_cached_result_counts_as_a_read_on_a_standby(cluster):
@@ -98,6 +113,14 @@ def test_other_ddl_gives_no_error(cluster):
                 assert admin.query(each).error is None, each
             for each in (read(), "TABLE m", "UPDATE t SET j = 2", "COMMIT"):
                 assert reader.query(each).error is None, ddl
+
+
+def test_a_partition_is_not_affected_by_the_loss_of_another(cluster):
+    with clients_of(cluster) as (reader, admin):
+        read_on_standby(cluster, reader, admin, "p2")
+        admin.query("DROP TABLE p1")
+        for each in (read("p2"), read("p"), "COMMIT"):
+            assert reader.query(each).error is None, each
 
 
 def test_a_transaction_may_alter_what_it_has_read(cluster):
