@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/long_statement.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 
 #include <string>
@@ -66,6 +67,15 @@ std::optional<request_outline::entry> request_outline::next_executed()
     auto found = next();
     while (found && !found->is_executed) found = next();
     return found;
+}
+
+std::span<const std::byte> skip_closes(std::span<const std::byte> messages)
+{
+    while (const auto message = protocol::whole_message(messages)) {
+        if (message->type != 'C') break;
+        messages = messages.subspan(message->whole.size());
+    }
+    return messages;
 }
 
 }  // namespace pgtorii::core

@@ -52,4 +52,7 @@ private:
     std::unordered_map<std::string_view, entry> portals_;
 };
 
+/// Returns what follows the leading Close messages.
+std::span<const std::byte> skip_closes(std::span<const std::byte> messages);
+
 }  // namespace pgtorii::core

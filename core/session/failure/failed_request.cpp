@@ -149,6 +149,7 @@ void report_shutdown(refusal_access session)
 request_outcome refuse_request(refusal_access session, const unit& request)
 {
     auto& client = session.client();
+    end_for_refused_query(session, request);
     bool is_over = is_session_over(session);
     if (!is_over && session.transaction().status() == 'I') {
         // The request's writes may already be announced in memcached.

@@ -5,6 +5,7 @@
 #include "core/session/analyze/request_outline.hpp"
 #include "core/session/analyze/sole_statement.hpp"
 #include "core/session/analyze/verdicts.hpp"
+#include "protocol/message.hpp"
 #include "routing/sql/statement_scan.hpp"
 
 #include <algorithm>
@@ -20,7 +21,8 @@ bool concerns_only_rows(const routing::statement_facts& statement)
 {
     using enum routing::statement_kind;
     if (statement.destination == routing::destination::local) return true;
-    if (changes_session(statement) || statement.changes_schema) return false;
+    if (changes_session(statement) || statement.changes_schema || statement.kind == prepare)
+        return false;
     switch (statement.kind) {
     case empty:
     case select:
@@ -132,6 +134,18 @@ bool changes_session(const routing::statement_facts& statement)
     using enum routing::setting_change;
     return (statement.change != none && statement.change != set_local) ||
            statement.calls_set_config || statement.takes_advisory_lock || statement.creates_temp;
+}
+
+void end_for_refused_query(refusal_access session, const unit& request)
+{
+    auto& client = session.client();
+    if (request.type != unit::kind::extended || !client.has_refusal()) return;
+    auto rest = skip_closes(client.unread());
+    if (session.stream().has_inserted_sync() && !rest.empty() && rest.front() == std::byte{'S'})
+        rest = rest.subspan(protocol::frame_header::size);
+    if (rest.empty() || rest.front() != std::byte{'Q'}) return;
+    client.send_fatal(client.take_refusal());
+    client.is_ending = true;
 }
 
 bool answer_refusal(refusal_access session, const unit& request,

@@ -19,6 +19,11 @@ namespace pgtorii::core {
 bool answer_refusal(refusal_access session, const unit& request,
                     std::span<const std::byte> messages);
 
+/// Ends the session if the refused extended request has reached a Query, or only Close messages
+/// precede one. Discarding the request up to its Sync would leave the client waiting for that
+/// Query's ReadyForQuery.
+void end_for_refused_query(refusal_access session, const unit& request);
+
 /// Returns true if a statement's text shows that it changes the session beyond its transaction.
 bool changes_session(const routing::statement_facts& statement);
 

@@ -10,6 +10,7 @@ using runtime::task;
 
 task<request_outcome> fail_request(connection_access session, const unit& request)
 {
+    end_for_refused_query(session, request);
     if (session.transaction().status() != 'I') session.client().send_refusal();
     if (!session.client().is_over()) co_await fail_after_local_error(session);
     co_return refuse_request(session, request);
@@ -28,6 +29,8 @@ task<request_outcome> fail_if_canceled(connection_access session, const unit& re
 
 task<> fail_segment(connection_access session, bool is_whole)
 {
+    const unit segment{.type = unit::kind::extended, .is_whole = is_whole, .has_end = false};
+    end_for_refused_query(session, segment);
     // abandon_request() closes the connection that has this request's BEGIN, so that transaction is
     // lost.
     const bool has_begun =
@@ -37,9 +40,7 @@ task<> fail_segment(connection_access session, bool is_whole)
     abandon_request(session);
     if (has_begun) lose_transaction(session);
     if (is_idle && !session.client().is_over())
-        (void)answer_refusal(session,
-                             {.type = unit::kind::extended, .is_whole = is_whole, .has_end = false},
-                             session.client().unread());
+        (void)answer_refusal(session, segment, session.client().unread());
     co_await fail_after_local_error(session);
 }
 

@@ -100,15 +100,26 @@ std::optional<std::size_t> find_split(batch_access session)
                                                                              : std::nullopt;
 }
 
+/// Returns true if the request consists of Close messages, and a Query follows without a Sync.
+/// pgjdbc closes its portals that way.
+bool is_close_before_query(std::span<const std::byte> messages, const unit& request)
+{
+    if (request.is_whole || request.bytes == 0) return false;
+    const auto rest = skip_closes(messages);
+    const auto next = protocol::peek_header(rest);
+    return messages.size() - rest.size() == request.bytes && next && next->type == 'Q';
+}
+
 }  // namespace
 
 void split_batch(batch_access session, unit& request)
 {
     auto& client = session.client();
-    if (!continues_after_execute(client.unread().first(request.bytes)) || !has_standbys(client) ||
-        session.stream().has_inserted_sync())
+    const bool is_close = is_close_before_query(client.unread(), request);
+    if ((!is_close && !continues_after_execute(client.unread().first(request.bytes))) ||
+        !has_standbys(client) || session.stream().has_inserted_sync())
         return;
-    const auto length = find_split(session);
+    const auto length = is_close ? std::optional{request.bytes} : find_split(session);
     if (!length || *length > request.bytes) return;
     constexpr std::array sync{std::byte{'S'}, std::byte{0}, std::byte{0}, std::byte{0},
                               std::byte{4}};

@@ -20,7 +20,8 @@ inline bool may_be_batch(inspection_access session, const unit& request)
 }
 
 /// Shortens `request` so that its reads share no request with a statement that only the primary
-/// can run: a BEGIN, setting or savepoint before them, or anything after them.
+/// can run: a BEGIN, setting or savepoint before them, or anything after them. Also separates a
+/// Query from the Close messages before it.
 void split_batch(batch_access session, unit& request);
 
 /// Returns true if the incomplete request in the input has nothing that the client could notice

@@ -1,5 +1,6 @@
 """A session outlives its connection to the primary only if that connection is proven to have no state of its own."""
 
+import harness
 from gate import Gate
 from scenario import PCP_DONE, scenario
 from test_pipelines import MODES
@@ -65,6 +66,17 @@ def test_a_session_whose_functions_have_left_nothing_goes_on(cluster):
                     client.query("SHOW POOL_VERSION")  # waits for the rest of the check
                     cluster.primary.terminate(CLIENTS)
                     assert client.query("INSERT INTO entry VALUES (1)").tags == ["INSERT 0 1"], (settings, statements)
+
+
+def test_the_same_holds_with_one_server():
+    with (harness.Cluster(0) as cluster, Gate(cluster, weights=(1,), limits={"state_check": 1}) as gate,
+          gate.wire(application_name="stateful") as client):
+        cluster.run(FUNCTIONS)
+        play(client, ["SELECT note()"])
+        cluster.primary.wait_for_backends("application_name = 'stateful' AND state = 'idle' AND query <> 'SELECT note()'")
+        client.query("SHOW POOL_VERSION")
+        cluster.primary.terminate(CLIENTS)
+        assert client.query("INSERT INTO entry VALUES (1)").tags == ["INSERT 0 1"]
 
 
 def test_a_switchover_lists_the_sessions_with_state_from_a_function():

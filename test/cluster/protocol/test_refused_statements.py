@@ -151,7 +151,7 @@ def test_a_refused_read_or_write_gets_an_error(cluster):
 def test_any_other_refused_request_ends_the_session(cluster):
     requests = (query("SET search_path = b"), wire.ask("SET ROLE postgres"), parse("SET search_path = b") + SYNC,
                 query("SELECT set_config('app.tenant', 'b', false)"), query("CREATE TABLE more (n int)"),
-                query(f"BEGIN; SELECT '{'x' * 5_000_000}'"))
+                query("PREPARE s AS DELETE FROM kept"), query(f"BEGIN; SELECT '{'x' * 5_000_000}'"))
     with full_pool(cluster) as (gate, _, _), contextlib.ExitStack() as stack:
         clients = [stack.enter_context(gate.wire()) for _ in requests]
         for client, request in zip(clients, requests):
@@ -160,6 +160,16 @@ def test_any_other_refused_request_ends_the_session(cluster):
         for client in clients:
             error = client.answer(until="E").error
             assert (error["S"], error["C"]) == ("FATAL", "53300")
+
+
+def test_a_refused_query_behind_close_is_answered(cluster):
+    """pgjdbc sends no Sync between them, and waits for the Query's ReadyForQuery."""
+    for is_split in ("off", "on"):
+        with full_pool(cluster, load_balance_driver_transactions=is_split) as (_, client, _):
+            client.send(wire.close_portal("p"), query("DELETE FROM kept"))
+            error = client.answer(until="E").error
+            assert error["C"] == "53300"
+            assert client.is_closed() if error["S"] == "FATAL" else client.answer().status == "I"
 
 
 def test_a_refused_bind_of_begin_ends_the_session(cluster):

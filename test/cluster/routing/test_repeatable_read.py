@@ -134,3 +134,14 @@ def test_pg_dump_stays_on_the_primary(cluster):
             subprocess.run([cluster.programs / "pg_dump", "-h", "127.0.0.1", "-p", str(gate.port), "-U", "postgres",
                             "-Fd", "-j", str(jobs), "-f", gate.directory / f"dump{jobs}", "postgres"], check=True)
             assert [each.statements(mark, "COPY") for each, mark in zip(cluster.standbys, marks)] == [[], []]
+
+
+def test_a_query_may_follow_close_without_a_sync(cluster):
+    """That is how pgjdbc's autosave goes on after a query with a fetch size."""
+    with gate_of(cluster) as gate, gate.wire() as client:
+        client.query(BEGIN)
+        standby = ports(client.query(new_read()))
+        assert standby != [cluster.primary.port]
+        answer = client.ask(wire.close_portal("p"), wire.query("SAVEPOINT a"))
+        assert (answer.kinds, answer.status) == ("3CZ", "T")
+        assert ports(client.ask(wire.close_portal("p"), wire.query(read()))) == standby
