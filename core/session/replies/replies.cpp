@@ -376,6 +376,7 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
     case 's':
         if (!is_internal_reply) {
             work.reads.note_result();
+            work.standby.note_suspension();
             session.pinning().note_answer();
         }
         if (const auto* const fetch = is_internal_reply ? nullptr : work.timer.next())

@@ -29,7 +29,7 @@ public:
         if (!members_.empty()) members_.clear();
         oldest_read_ = 0;
         first_query_ = 0;
-        has_unfinished_portal_ = false;
+        has_unfinished_portal_ = awaits_execute_ = has_unfinished_named_ = false;
         idle_limit_.reset();
     }
 
@@ -60,6 +60,16 @@ public:
     void note_unnamed_portal(bool is_unfinished) { has_unfinished_portal_ = is_unfinished; }
     bool has_unfinished_portal() const { return has_unfinished_portal_; }
 
+    /// Records a Bind ('B') or Execute ('E') of a named portal.
+    void note_named_portal(char type)
+    {
+        has_unfinished_named_ |= type == 'B' && awaits_execute_;
+        awaits_execute_ = type == 'B';
+    }
+    void note_suspension() { has_unfinished_named_ = true; }
+    /// Returns false if each named portal has returned all its rows at its first Execute.
+    bool may_have_unfinished_named() const { return awaits_execute_ || has_unfinished_named_; }
+
     /// Returns a new deadline, which the caller arms at each use of the standby.
     runtime::deadline& restart_idle_limit(runtime::event_set& events, std::uint32_t event)
     {
@@ -77,6 +87,8 @@ private:
     std::uint64_t first_query_ = 0;
     std::optional<runtime::deadline> idle_limit_;
     bool has_unfinished_portal_ = false;
+    bool awaits_execute_ = false;
+    bool has_unfinished_named_ = false;
 };
 
 }  // namespace pgtorii::core

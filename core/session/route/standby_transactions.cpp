@@ -303,7 +303,7 @@ void leave_idle_standby(analysis_access session)
     if (!standby || !standby->ledger.is_idle() || session.record().tracker.has_standby_snapshot())
         return;
     const auto* const unnamed = work.portals.find({});
-    if (work.portals.has_named_on(standby->node()) ||
+    if ((work.standby.may_have_unfinished_named() && work.portals.has_named_on(standby->node())) ||
         (unnamed && unnamed->node == standby->node() && work.standby.has_unfinished_portal()))
         return;
     leave_standby(session.home(), session.lease(), work);

@@ -452,8 +452,12 @@ void note_message_sent(send_access session, server_link& link, const request_mes
         session.transaction().note_read_elsewhere();
         if (item.type == 'P' || item.type == 'B') session.record().tracker.note_snapshot(true);
     }
-    if (is_on_standby && (item.type == 'B' || item.type == 'E') && item.name_bytes == 0)
-        work.standby.note_unnamed_portal(item.type == 'B' || item.max_rows != 0);
+    if (is_on_standby && (item.type == 'B' || item.type == 'E')) {
+        if (item.name_bytes == 0)
+            work.standby.note_unnamed_portal(item.type == 'B' || item.max_rows != 0);
+        else
+            work.standby.note_named_portal(item.type);
+    }
     const bool is_timed = item.type == 'P' || item.type == 'B' || item.type == 'E';
     if (is_timed && times_statements(session.client()) && !link.ledger.is_skipping())
         time_message(session.client(), session.record(), work, item, link.node(),

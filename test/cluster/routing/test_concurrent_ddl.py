@@ -180,6 +180,23 @@ def test_a_transaction_that_does_not_use_its_standby_lets_it_replay():
                 assert reader.query("COMMIT").tags == ["COMMIT"]
 
 
+def test_a_portal_that_has_returned_all_rows_lets_the_standby_replay():
+    """With a fetch size, pgjdbc closes its portal only before the next statement."""
+    with harness.Cluster(1) as cluster:
+        standby = cluster.standbys[0]
+        standby.set("max_standby_streaming_delay", "-1")
+        for mode in MODES:
+            with clients_of(cluster, pool_mode=mode, limits={"idle_standby": 300}) as (reader, admin):
+                read_on_standby(cluster, reader, admin)
+                answer = reader.ask(wire.parse(read()), wire.bind(portal="p"), wire.execute("p", 100), wire.SYNC)
+                assert ports(answer) == [standby.port]
+                admin.query("ALTER TABLE t ADD k int")
+                cluster.wait_for_replay()
+                answer = reader.ask(wire.close_portal("p"), wire.ask(read()))
+                assert (answer.error, answer.kinds[0], len(ports(answer))) == (None, "3", 1)
+                assert reader.query("COMMIT").tags == ["COMMIT"]
+
+
 def test_an_open_portal_keeps_its_standby(cluster):
     rows = "SELECT current_setting('port') FROM t, generate_series(1, 9)"
     with clients_of(cluster) as (reader, admin):
