@@ -241,8 +241,11 @@ class Deviations:
 
     def _refusal(self, session: Session, unit: Unit, failed: str, code: str) -> list[str] | None:
         if session.status != "I":
-            # A COMMIT that arrives in parts waits for a connection. If it gets none, the block remains, and has failed.
-            if self._is_pool_full and failed == "COMMIT" and unit.is_interrupted and unit.replies[-1][-1].body == b"E":
+            # The block remains, and has failed, if its end arrives in parts and gets no connection. It also does if other
+            # statements share the request of COMMIT, because one of them may be BEGIN.
+            stays = ((self._is_pool_full and unit.is_interrupted and ENDS.match(failed))
+                     or (failed == "COMMIT" and len(unit.executed) > 1))
+            if stays and unit.replies[-1][-1].body == b"E":
                 return ["ROLLBACK", "BEGIN", _raise(code)] if session.status == "E" or session.may_be_refused else None
             ends_block = ["ROLLBACK"] * (failed == "COMMIT")
             return [*ends_block, _raise(code)] if session.may_be_refused else None
