@@ -241,8 +241,8 @@ class Deviations:
 
     def _refusal(self, session: Session, unit: Unit, failed: str, code: str) -> list[str] | None:
         if session.status != "I":
-            # The block remains, and has failed, if its end arrives in parts and gets no connection. It also does if other
-            # statements share the request of COMMIT, because one of them may be BEGIN.
+            # The block remains, and has failed, if its end arrives in parts and gets no connection. It also does if
+            # other statements share the request of COMMIT, because one of them may be BEGIN.
             stays = ((self._is_pool_full and unit.is_interrupted and ENDS.match(failed))
                      or (failed == "COMMIT" and len(unit.executed) > 1))
             if stays and unit.replies[-1][-1].body == b"E":

@@ -73,7 +73,8 @@ def test_the_same_holds_with_one_server():
           gate.wire(application_name="stateful") as client):
         cluster.run(FUNCTIONS)
         play(client, ["SELECT note()"])
-        cluster.primary.wait_for_backends("application_name = 'stateful' AND state = 'idle' AND query <> 'SELECT note()'")
+        cluster.primary.wait_for_backends("application_name = 'stateful' AND state = 'idle' AND "
+                                          "query <> 'SELECT note()'")
         client.query("SHOW POOL_VERSION")
         cluster.primary.terminate(CLIENTS)
         assert client.query("INSERT INTO entry VALUES (1)").tags == ["INSERT 0 1"]

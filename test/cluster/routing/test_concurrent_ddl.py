@@ -20,7 +20,8 @@ OBJECTS = """
     CREATE UNIQUE INDEX ON app.m (i);
     CREATE TABLE app.p (i int, j int) PARTITION BY LIST (i); CREATE TABLE app.p1 PARTITION OF app.p DEFAULT;
     CREATE TABLE app.p2 PARTITION OF app.p FOR VALUES IN (2);
-    CREATE TABLE app.base (i int); CREATE TABLE app.heir () INHERITS (app.base); CREATE POLICY rule ON app.t USING (true);
+    CREATE TABLE app.base (i int); CREATE TABLE app.heir () INHERITS (app.base);
+    CREATE POLICY rule ON app.t USING (true);
     CREATE FUNCTION app.wipe() RETURNS void LANGUAGE sql AS 'TRUNCATE app.t'"""
 
 
