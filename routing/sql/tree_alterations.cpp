@@ -104,7 +104,8 @@ std::vector<std::string> altered_relations(std::string_view type, const tree_obj
     relation_names found;
     if (alters_its_relation(type, node)) {
         add_range_var(node["relation"], found);
-    } else if (type == "AlterPolicyStmt") {
+    } else if (type == "AlterPolicyStmt" ||
+               (type == "CreatePolicyStmt" && !flag_in(node, "permissive"))) {
         add_range_var(node["table"], found);
     } else if (type == "TruncateStmt") {
         for (const auto& each : items_in(node, "relations")) add_range_var(each["RangeVar"], found);

@@ -54,7 +54,7 @@ def test_a_table_that_was_emptied_replaced_or_altered_cannot_be_used_again(clust
               ("m", "REFRESH MATERIALIZED VIEW m"), ("p", "TRUNCATE p1"), ("p1", "ALTER TABLE p DROP j"),
               ("p", "DROP TABLE p1"), ("p", "DROP TABLE p1, p2"), ("base", "DROP TABLE heir"),
               ("base", "ALTER TABLE heir NO INHERIT base"), ("t", "ALTER POLICY rule ON t USING (false)"),
-              ("t", "DROP POLICY rule ON app.t"),
+              ("t", "DROP POLICY rule ON app.t"), ("t", "CREATE POLICY other ON t AS RESTRICTIVE USING (false)"),
               ("v", 'CREATE OR REPLACE RULE "_RETURN" AS ON SELECT TO v DO INSTEAD SELECT 2 AS i')]
     for mode in MODES:
         with clients_of(cluster, pool_mode=mode) as (reader, admin):
@@ -105,6 +105,7 @@ def test_other_ddl_gives_no_error(cluster):
                 "ALTER TABLE t ADD CHECK (j > 0), ALTER j SET NOT NULL, ALTER j SET DEFAULT 1", "VACUUM FULL t",
                 "CREATE TABLE more (i int REFERENCES parent)", "DO 'BEGIN ALTER TABLE t ADD k int; END'",
                 "TRUNCATE other", "DROP VIEW v", "TRUNCATE tenant.t", "REFRESH MATERIALIZED VIEW CONCURRENTLY m",
+                "CREATE POLICY other ON t USING (true)",
                 "BEGIN|TRUNCATE t|ROLLBACK", "SET search_path = tenant|ALTER TABLE t DROP j|SET search_path = app")
     with clients_of(cluster) as (reader, admin):
         for ddl in harmless:
