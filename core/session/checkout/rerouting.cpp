@@ -16,6 +16,16 @@ namespace pgtorii::core {
 
 namespace {
 
+/// Reports an error that a server has raised while the session's state was restored. Unless it is
+/// due to a cancel request, it is no refusal, and so does not end the session.
+void report_server_error(client& client, const protocol::pg_error& error)
+{
+    if (client.wants_cancel || error.sqlstate == "57014")
+        client.refuse(error);
+    else
+        client.send_error(error);
+}
+
 /// Returns true unless the SQLSTATE indicates a failure of the server or the connection.
 bool is_statement_error(std::string_view sqlstate)
 {
@@ -73,7 +83,7 @@ bool is_served_without_setting(client& client, session_record& record, const uni
                          : "The setting could not be restored on another server "
                            "connection, and has been reset to its default.";
     }
-    client.refuse(error);
+    report_server_error(client, error);
     return false;
 }
 
@@ -178,7 +188,7 @@ bool handle_failed_reclaim(connection_access session, unit_route& route, server_
         return handle_unusable_connection(session, route, link, connection_readiness::lost,
                                           must_be_unused);
     drop_connection(session.client(), session.lease(), session.work(), link);
-    session.client().refuse(*error);
+    report_server_error(session.client(), *error);
     return false;
 }
 

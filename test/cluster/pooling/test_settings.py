@@ -160,6 +160,9 @@ def test_a_setting_that_has_become_invalid_is_reported_once(cluster):
             if next_sql in failing:
                 error = client.fails("22023", next_sql)
                 assert "default_text_search_config" in str(error) and "reset to its default" in error.diag.message_hint
+                if next_sql == "BEGIN":
+                    client.fails("25P02", "SELECT 1")
+                    client.run("ROLLBACK")
             else:
                 client.run(next_sql)
             for _ in range(2):

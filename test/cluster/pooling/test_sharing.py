@@ -1166,10 +1166,9 @@ def test_a_setting_that_can_not_be_brought_is_told(cluster):
             assert (told.error["C"], told.status) == ("22023", "I"), (asked, told.kinds)
             assert second.query("SELECT count(*) FROM untouched").one == "0", asked
         for begin in (query("BEGIN"), query("BEGIN ISOLATION LEVEL SERIALIZABLE"), run("BEGIN") + SYNC):
-            begun = first.ask(begin)
-            assert (begun.tags, begun.status) == (["BEGIN"], "T"), (begin, begun.kinds)
-            told = first.query(write)
+            told = first.ask(begin)
             assert (told.error["C"], told.status) == ("22023", "E"), (begin, told.kinds)
+            assert first.query(write).error["C"] == "25P02", begin
             assert first.query("COMMIT").tags == ["ROLLBACK"], begin
             assert second.query("SELECT count(*) FROM untouched").one == "0", begin
 
