@@ -55,4 +55,8 @@ private:
 /// Returns what follows the leading Close messages.
 std::span<const std::byte> skip_closes(std::span<const std::byte> messages);
 
+/// Returns true if the request consists of Close messages, and a Query follows without a Sync.
+/// pgjdbc closes its portals that way.
+bool is_close_before_query(std::span<const std::byte> messages, const unit& request);
+
 }  // namespace pgtorii::core

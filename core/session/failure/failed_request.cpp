@@ -1,5 +1,6 @@
 #include "core/session/failure/failed_request.hpp"
 
+#include "core/session/analyze/request_outline.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
@@ -36,14 +37,17 @@ void skip_request(refusal_access session, const unit& request)
 {
     auto& work = session.work();
     auto& client = session.client();
-    const auto total = request.type == unit::kind::query
-                           ? protocol::peek_header(client.input.bytes())->total()
-                           : request.bytes;
+    // Close cannot fail on a server, so the client takes the error for that of the Query behind it.
+    const bool has_query =
+        request.type == unit::kind::query || is_close_before_query(client.input.bytes(), request);
+    const auto closes = request.type == unit::kind::query ? 0 : request.bytes;
+    const auto total =
+        has_query ? closes + protocol::peek_header(client.input.bytes().subspan(closes))->total()
+                  : request.bytes;
     if (!client.last_sqlstate().empty()) record_refusal(client, session.record());
     // As on a server, the unnamed statement does not survive a Query or a Parse that has failed.
     const bool replaces_statement =
-        request.type == unit::kind::query ||
-        std::ranges::any_of(work.items, [](const request_message& item) {
+        has_query || std::ranges::any_of(work.items, [](const request_message& item) {
             return item.type == 'P' && item.name_bytes == 0;
         });
     if (replaces_statement && !client.last_sqlstate().empty())
@@ -53,7 +57,7 @@ void skip_request(refusal_access session, const unit& request)
     // After an error a function call, too, is dropped up to the Sync.
     const bool ends_by_call = request.type == unit::kind::extended && !work.items.empty() &&
                               work.items.back().type == 'F';
-    if (request.type != unit::kind::query && (!request.has_end || ends_by_call)) {
+    if (!has_query && (!request.has_end || ends_by_call)) {
         session.stream().drop_until_sync();
         return;
     }

@@ -100,16 +100,6 @@ std::optional<std::size_t> find_split(batch_access session)
                                                                              : std::nullopt;
 }
 
-/// Returns true if the request consists of Close messages, and a Query follows without a Sync.
-/// pgjdbc closes its portals that way.
-bool is_close_before_query(std::span<const std::byte> messages, const unit& request)
-{
-    if (request.is_whole || request.bytes == 0) return false;
-    const auto rest = skip_closes(messages);
-    const auto next = protocol::peek_header(rest);
-    return messages.size() - rest.size() == request.bytes && next && next->type == 'Q';
-}
-
 }  // namespace
 
 void split_batch(batch_access session, unit& request)

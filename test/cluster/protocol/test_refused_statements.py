@@ -172,6 +172,16 @@ def test_a_refused_query_behind_close_is_answered(cluster):
             assert client.is_closed() if error["S"] == "FATAL" else client.answer().status == "I"
 
 
+def test_a_query_behind_close_is_answered_in_a_refused_transaction(cluster):
+    with full_pool(cluster) as (_, client, holder):
+        client.query("BEGIN")
+        for sql in ("INSERT INTO kept VALUES (1)", "ROLLBACK"):
+            answer = client.ask(wire.close_portal("p"), query(sql))
+            assert (answer.error["C"], answer.status) == ("53300", "E"), sql
+        holder.query("COMMIT")
+        assert_aborted(cluster, client)
+
+
 def test_a_refused_bind_of_begin_ends_the_session(cluster):
     with full_pool(cluster, query_wait_timeout=100) as (gate, client, holder):
         holder.query("COMMIT")
