@@ -228,16 +228,18 @@ def test_effects_that_the_transaction_id_does_not_prove_stay_unknown():
             ([query("INSERT INTO u VALUES (1)")], COMMIT_REPLY, "unlogged"),
             ([query("INSERT INTO f VALUES (1)")], COMMIT_REPLY, "foreign"),
             ([query("BEGIN"), query("NOTIFY c"), query("COMMIT")], COMMIT_REPLY, "notifications"),
-            ([ask("CALL p()")], re.compile(b"CALL\0Z"), "kind of request"),
             ([query(f"{INSERT}; {INSERT}")], re.compile(b"INSERT 0 1\0Z"), "kind of request"),
             ([query("BEGIN"), ask(INSERT), parse_bind_execute("END", INSERT) + SYNC], re.compile(b"COMMIT\0"),
              "kind of request"))]
+        procedure = relay.send_and_drop_reply(gate.wire(), [ask("CALL p()")], re.compile(b"CALL\0Z"))
         plain = relay.send_and_drop_reply(gate.wire(), [query(INSERT)])
         pinned = relay.send_and_drop_reply(gate.wire(), [query("SELECT pg_advisory_lock(1)"), query(INSERT)])
         cluster.wait_for_replay()
         kill(cluster.primary)
         for client, words in cases:
             expect_error(client, "08007", words)
+        error = procedure.answer().error  # it may have left session state
+        assert (error["S"], error["C"]) == ("FATAL", "08007") and "kind of request" in error["D"]
         assert plain.answer().tags == pinned.answer().tags == ["INSERT 0 1"]
         assert pinned.answer().error["C"] == "57P01"
 

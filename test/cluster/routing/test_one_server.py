@@ -315,7 +315,7 @@ def test_init_and_check_warn_without_hot_standby_feedback(cluster):
                            pgtorii_output("init", "--directory", directory, "--standby", f"127.0.0.1:{standby.port}",
                                           f"host=127.0.0.1 port={cluster.primary.port} user=postgres")):
                 assert report.count("hot_standby_feedback is off") == (value == "off"), report
-            assert "\nload_balance_read_write_transactions = off" in (directory / "pgpool.conf").read_text()
+            assert "\nload_balance_driver_transactions = on" in (directory / "pgpool.conf").read_text()
 
 
 def test_a_state_check_that_fails_the_transaction_reports_its_error(cluster):
