@@ -12,6 +12,7 @@
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
+#include "core/session/route/standby_transactions.hpp"
 
 #include <utility>
 
@@ -86,7 +87,9 @@ task<unit_route> wait_to_route(connection_access session, unit& request)
                    left.count() <= 0) {
             work.way.has_waited = true;
         } else if (was_causal_waiter) {
-            (void)co_await wait_for_event(client, event_causal, left);
+            // The transaction's own locks on the standby may be what holds up replay.
+            if (work.standby.is_idle()) leave_idle_standby(session);
+            (void)co_await wait_for_event(client, event_causal | event_deferred, left);
         } else {
             // The request is routed again first, because a standby's new replay LSN may have just
             // arrived.

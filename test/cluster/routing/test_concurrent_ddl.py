@@ -182,6 +182,18 @@ def test_a_transaction_that_does_not_use_its_standby_lets_it_replay():
                 assert reader.query("COMMIT").tags == ["COMMIT"]
 
 
+def test_a_read_does_not_wait_for_replay_that_its_own_transaction_holds_up():
+    with harness.Cluster(1) as cluster:
+        standby = cluster.standbys[0]
+        standby.set("max_standby_streaming_delay", "-1")
+        for mode in MODES:
+            with clients_of(cluster, pool_mode=mode, limits={"idle_standby": 1000}) as (reader, admin):
+                read_on_standby(cluster, reader, admin)
+                admin.query("ALTER TABLE t ADD k int")
+                assert ports(reader.query(read())) == [standby.port]
+                assert reader.query("COMMIT").tags == ["COMMIT"]
+
+
 def test_a_portal_that_has_returned_all_rows_lets_the_standby_replay():
     """With a fetch size, pgjdbc closes its portal only before the next statement."""
     with harness.Cluster(1) as cluster:
