@@ -118,6 +118,14 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
             co_return served_segment{};
         }
     }
+    if (route.choice.reason == routing::reason::portal_place && route.node != link.node() &&
+        !link.ledger.is_settled() && !link.ledger.is_skipping() && !link.ledger.is_copying_in()) {
+        // An unanswered COMMIT or ROLLBACK may close the portal, so the next call routes it again.
+        session.work().portals.rewind();
+        session.work().names.rewind();
+        (void)co_await await_segment_replies(session, link);
+        co_return stopped;
+    }
     if (session.work().way.is_command) {
         co_await serve_command_segment(session, link, segment);
         co_return stopped;

@@ -145,6 +145,22 @@ def test_a_rollback_to_a_savepoint_closes_only_the_later_portals(cluster):
         assert client.ask(execute("late", 1), SYNC).error["C"] == "34000"
 
 
+def test_a_portal_on_a_standby_ends_with_its_transaction_in_the_same_batch(cluster):
+    rows, update = "SELECT current_setting('port') FROM counter, generate_series(1, 9)", "UPDATE t SET i = 1"
+    ends = (["COMMIT"], ["ROLLBACK"], ["COMMIT", update], ["COMMIT AND CHAIN"], ["ROLLBACK", "BEGIN"], ["CLOSE ALL"])
+    uses = (execute("p", 1), describe_portal("p"), b"".join(messages("FETCH p")))
+    for mode, is_split in itertools.product(MODES, ("on", "off")):
+        with client_of(cluster, pool_mode=mode, load_balance_driver_transactions=is_split) as client:
+            for end, use in itertools.product(ends, uses):
+                harness.wait_until(lambda: ports(client.query(READ)) == [cluster.standbys[0].port], "it is current")
+                client.query("BEGIN")
+                answer = client.ask(parse(rows), bind(portal="p"), execute("p", 1), SYNC)
+                assert ports(answer) == [cluster.standbys[0].port]
+                answer = client.ask(*(b"".join(messages(each)) for each in end), use, SYNC)
+                assert (answer.error and answer.error["C"], answer.rows) == ("34000", []), (end, use)
+                client.query("ROLLBACK")
+
+
 def test_settings_and_savepoints_need_read_only_causal_reads_and_the_parameter(cluster):
     for begin, settings in (("BEGIN", {}), ("BEGIN READ ONLY", {"causal_reads": "off"}),
                             ("BEGIN READ ONLY", {"load_balance_driver_transactions": "off"})):
