@@ -216,6 +216,18 @@ void close_everywhere(const lease& lease, const std::string& name)
     }
 }
 
+void close_locally(analysis_access session, const request_message& item)
+{
+    if (item.names_portal) {
+        session.work().portals.close(item.name);
+    } else if (item.statement) {
+        session.work().names.forget(item.statement->name);
+        session.record().prepared.remove(item.statement->name);
+        close_everywhere(session.lease(), item.statement->name);
+    }
+    session.home().replies.close_complete();
+}
+
 void note_prepared(const client& client, session_record& record, server_link& link,
                    const std::string& name, std::string_view text)
 {

@@ -50,6 +50,8 @@ void require_sql_prepared_statements(const session_record& record, unit_at_work&
 void note_text_setting_changed(session_record& record, const lease& lease);
 /// Makes each connection that still has the dropped statement `name` close it at its next use.
 void close_everywhere(const lease& lease, const std::string& name);
+/// Applies a Close, and appends CloseComplete to the messages being built for the client.
+void close_locally(analysis_access session, const request_message& item);
 /// Records that a server has run PREPARE.
 void note_prepared(const client& client, session_record& record, server_link& link,
                    const std::string& name, std::string_view text);

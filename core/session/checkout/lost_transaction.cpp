@@ -63,6 +63,25 @@ bool is_ignored_after_failure(const routing::statement_facts& statement)
            !ends_transaction(statement) && statement.destination != routing::destination::local;
 }
 
+/// Answers the Close messages that a request begins with, and leaves the rest as the request.
+/// pgjdbc puts them in front of its ROLLBACK, which must not need a connection.
+void answer_leading_closes(connection_access session, unit& request)
+{
+    auto& client = session.client();
+    std::size_t bytes = 0;
+    for (const auto& item : session.work().items) {
+        if (item.type != 'C' || item.is_broken) break;
+        close_locally(session, item);
+        bytes += item.total;
+    }
+    if (bytes == 0) return;
+    client.log_received(client.input.bytes().first(bytes));
+    client.send_replies();
+    client.input.consume(bytes);
+    request.bytes -= bytes;
+    if (request.bytes > 0) (void)analyze_and_route(session, request);
+}
+
 /// Answers a request that ends a lost transaction, or can only get an error. Returns false for
 /// other requests.
 bool answer_without_server(connection_access session, const unit& request)
@@ -107,8 +126,13 @@ task<bool> replace_lost_transaction(connection_access session, unit& request)
     auto& transaction = session.transaction();
     const bool needs_no_server =
         analyze_and_route(session, request).choice.target == routing::target::local;
-    if (client.has_refusal() && needs_no_server && request.type == unit::kind::extended)
+    if (needs_no_server && request.type == unit::kind::extended &&
+        (client.has_refusal() || session.stream().has_inserted_sync()))
         co_return true;
+    if (request.type == unit::kind::extended && request.is_whole && request.bytes > 0) {
+        answer_leading_closes(session, request);
+        if (request.bytes == 0) co_return false;
+    }
     if (answer_without_server(session, request)) co_return false;
     const auto unreported = transaction.begin_replacement();
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});

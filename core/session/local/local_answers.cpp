@@ -144,18 +144,6 @@ command_error run_local_command(local_answer_access session, const census& snaps
     return std::nullopt;
 }
 
-void close_locally(local_answer_access session, const request_message& item)
-{
-    if (item.names_portal) {
-        session.work().portals.close(item.name);
-    } else if (item.statement) {
-        session.work().names.forget(item.statement->name);
-        session.record().prepared.remove(item.statement->name);
-        close_everywhere(session.lease(), item.statement->name);
-    }
-    session.home().replies.close_complete();
-}
-
 void answer_locally(local_answer_access session, const unit& request, const census& snapshot)
 {
     auto& work = session.work();

@@ -23,8 +23,6 @@ command_error run_local_command(local_answer_access session, const census& snaps
 /// Appends replies that begin with the command's RowDescription, or nothing if it returns no rows.
 /// The command takes no effect.
 command_error describe_command(local_answer_access session, protocol::message_buffer& out);
-/// Applies a Close, and appends CloseComplete to the messages being built for the client.
-void close_locally(local_answer_access session, const request_message& item);
 /// Answers a Query that is a command or DEALLOCATE, or a request of only Close and Sync.
 void answer_locally(local_answer_access session, const unit& request, const census& snapshot);
 

@@ -175,11 +175,25 @@ def test_a_refused_query_behind_close_is_answered(cluster):
 def test_a_query_behind_close_is_answered_in_a_refused_transaction(cluster):
     with full_pool(cluster) as (_, client, holder):
         client.query("BEGIN")
-        for sql in ("INSERT INTO kept VALUES (1)", "ROLLBACK"):
-            answer = client.ask(wire.close_portal("p"), query(sql))
-            assert (answer.error["C"], answer.status) == ("53300", "E"), sql
+        for sqlstate in ("53300", "25P02"):
+            answer = client.ask(wire.close_portal("p"), query("INSERT INTO kept VALUES (1)"))
+            assert (answer.kinds, answer.error["C"], answer.status) == ("3EZ", sqlstate, "E")
         holder.query("COMMIT")
         assert_aborted(cluster, client)
+
+
+def test_a_rollback_behind_close_needs_no_connection(cluster):
+    """pgjdbc closes its unused statements and portals in front of any request."""
+    for form, is_split in itertools.product((query, wire.ask), ("off", "on")):
+        with full_pool(cluster, load_balance_driver_transactions=is_split) as (_, client, holder):
+            holder.query("COMMIT")
+            client.ask(parse("SELECT 1", "s"), SYNC)
+            holder.query("BEGIN; TABLE other")
+            assert client.ask(parse_bind_execute("BEGIN"), wire.ask("DELETE FROM kept")).status == "E"
+            answer = client.ask(wire.close_statement("s"), wire.close_portal("p"), form("ROLLBACK"))
+            assert (answer.kinds[:2], answer.error, answer.tags, answer.status) == ("33", None, ["ROLLBACK"], "I")
+            holder.query("COMMIT")
+            assert client.ask(bind(statement="s"), execute(), SYNC).error["C"] == "26000"
 
 
 def test_a_refused_bind_of_begin_ends_the_session(cluster):
