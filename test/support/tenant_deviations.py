@@ -226,10 +226,9 @@ class Deviations:
             return None
         if self._balances_driver_transactions and session.has_lost_table:
             return [_raise(SERIALIZATION_FAILURE)]
-        # A Query runs on one server as a whole.
-        needs_primary = any(NEEDS_PRIMARY.search(each) or OPAQUE.search(each)
-                            or (session.may_have_temporary_tables and MAY_BE_TEMPORARY.search(each))
-                            for each in unit.texts[at][completed:])
+        needs_primary = len(unit.texts[at]) > 1 or any(  # a Query of several statements always does
+            NEEDS_PRIMARY.search(each) or OPAQUE.search(each)
+            or (session.may_have_temporary_tables and MAY_BE_TEMPORARY.search(each)) for each in unit.texts[at])
         if self._balances_repeatable_read and needs_primary and not session.was_sent_to_primary:
             session.was_sent_to_primary = True
             return [_raise(SERIALIZATION_FAILURE, IS_SNAPSHOT_READER)]
