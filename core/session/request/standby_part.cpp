@@ -28,7 +28,8 @@ void standby_part::note_locked(table_names tables)
     for (const auto& each : tables) tables_.insert_or_assign(each, locked);
 }
 
-const std::string* standby_part::find_altered(table_names used, const altered_tables& altered,
+const std::string* standby_part::find_altered(std::optional<table_names> used,
+                                              const altered_tables& altered,
                                               const altered_tables::change& own) const
 {
     for (const auto& [table, version] : tables_) {
@@ -36,7 +37,7 @@ const std::string* standby_part::find_altered(table_names used, const altered_ta
         const auto is_same = [&read = table](const std::string& each) {
             return may_be_same_table(each, read);
         };
-        if (std::ranges::any_of(used, is_same) && !own.contains(table) &&
+        if ((!used || std::ranges::any_of(*used, is_same)) && !own.contains(table) &&
             altered.has_since(table, version))
             return &table;
     }

@@ -49,7 +49,8 @@ public:
         return has_reads() && altered.has_any_since(oldest_read_);
     }
     /// Returns one of `used` that another transaction has altered since it was read, or null.
-    const std::string* find_altered(table_names used, const altered_tables& altered,
+    /// Nullopt stands for all tables.
+    const std::string* find_altered(std::optional<table_names> used, const altered_tables& altered,
                                     const altered_tables::change& own) const;
 
     /// The fingerprint of the query that takes the snapshot of a REPEATABLE READ transaction.

@@ -67,12 +67,20 @@ void note_members(analysis_access session, const routing::query_facts_ptr& facts
 }
 
 /// Like tables_used_by(), with the former members of their trees that the transaction has read.
-std::vector<std::string> tables_used_again_by(analysis_access session,
-                                              const routing::query_facts_ptr& facts)
+/// Returns nullopt if the query may use any table, as DO and dynamic SQL do.
+std::optional<std::vector<std::string>> tables_used_again_by(analysis_access session,
+                                                             const routing::query_facts_ptr& facts)
 {
-    auto tables = tables_used_by(session, facts);
+    if (!facts) return std::nullopt;
     const auto query = query_run_by(session, facts);
     const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
+    const auto hides_tables = [](const routing::statement_facts& each) {
+        return each.effects_unknown || each.runs_texts;
+    };
+    if (std::ranges::any_of(query->statements, hides_tables) ||
+        (catalog && !catalog->reads_are_known))
+        return std::nullopt;
+    auto tables = tables_used_by(session, facts);
     if (catalog) session.work().standby.add_members(catalog->trees, tables);
     return tables;
 }
@@ -256,7 +264,6 @@ std::optional<protocol::pg_error> conflict_of(analysis_access session, const uni
         return conflicts ? std::optional{snapshot_conflict(session.lease())} : std::nullopt;
     }
     for (const auto& each : queries) {
-        if (!each) continue;
         const auto* const table =
             work.standby.find_altered(tables_used_again_by(session, each),
                                       session.client().catalog().altered_tables, work.altering);

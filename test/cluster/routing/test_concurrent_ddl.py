@@ -22,6 +22,7 @@ OBJECTS = """
     CREATE TABLE app.p2 PARTITION OF app.p FOR VALUES IN (2);
     CREATE TABLE app.base (i int); CREATE TABLE app.heir () INHERITS (app.base);
     CREATE POLICY rule ON app.t USING (true);
+    CREATE FUNCTION app.hidden() RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE 'UPDATE ' || 't SET i = 1'; END$$;
     CREATE FUNCTION app.wipe() RETURNS void LANGUAGE sql AS 'TRUNCATE app.t'"""
 
 
@@ -65,6 +66,17 @@ def test_a_table_that_was_emptied_replaced_or_altered_cannot_be_used_again(clust
                 answer = reader.query(read(table))
                 assert (answer.error and answer.error["C"], answer.status) == ("40001", "E"), ddl
                 assert reader.query("COMMIT").tags == ["ROLLBACK"]
+
+
+def test_code_with_unknown_effects_counts_as_a_use_of_every_table(cluster):
+    uses = ("DO 'BEGIN UPDATE t SET j = 2; END'", "SELECT hidden()", "SELECT query_to_xml('TABLE t', true, true, '')")
+    with clients_of(cluster) as (reader, admin):
+        for use, (table, sqlstate) in itertools.product(uses, (("t", "40001"), ("other", None))):
+            read_on_standby(cluster, reader, admin)
+            admin.query(f"TRUNCATE {table}")
+            error = reader.query(use).error
+            assert (error and error["C"]) == sqlstate, use
+            reader.query("ROLLBACK")
 
 
 def test_every_framing_gets_the_error(cluster):
