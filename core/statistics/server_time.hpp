@@ -34,7 +34,7 @@ inline time_account account_on_primary(const routing::statement_facts& facts, ro
     using routing::statement_kind;
     const bool is_query =
         facts.kind == statement_kind::select || facts.kind == statement_kind::copy_to;
-    const bool writes = facts.destination != routing::destination::balanced ||
+    const bool writes = (facts.destination != routing::destination::balanced && !facts.is_long) ||
                         facts.calls_writing_function || why == reason::row_lock ||
                         why == reason::remembered_write || why == reason::statement_kind;
     return is_query && !writes ? read_on_primary(why) : time_account::primary_other;

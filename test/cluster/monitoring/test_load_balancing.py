@@ -21,7 +21,7 @@ SLOW_READ = "SELECT count(*) FROM items, generate_series(1, 300000)"
 
 def prepare(cluster):
     cluster.run("CREATE TABLE items AS SELECT 1 AS i; CREATE TABLE other (i int);"
-                "CREATE UNLOGGED TABLE scratch (i int);"
+                "CREATE UNLOGGED TABLE scratch (i int); CREATE UNLOGGED TABLE staging (i int);"
                 "CREATE FUNCTION price() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';"
                 "CREATE FUNCTION tax() RETURNS int LANGUAGE plpgsql STABLE AS 'BEGIN RETURN 1; END'")
 
@@ -116,16 +116,46 @@ class Case:
     new_settings: dict = dataclasses.field(default_factory=dict)  # each is named by the remedy
     new_requests: list[str | bytes] | None = None
     ddl: str = ""
-    around: Callable[[harness.Cluster], contextlib.AbstractContextManager] = contextlib.nullcontext
+    around: Callable[[Gate], contextlib.AbstractContextManager] = contextlib.nullcontext
+    restarts: bool = False
+    first_reason: str = ""  # of an earlier read, to which the remedy refers
 
 
 def in_transaction(*requests: str, begin: str = "BEGIN") -> list[str | bytes]:
     return [begin, *requests, "COMMIT"]
 
 
+@contextlib.contextmanager
+def detached(gate: Gate):
+    for node in "12":
+        command_output(gate, "detach", node)
+    yield
+    for node in "12":
+        command_output(gate, "attach", node)
+
+
+@contextlib.contextmanager
+def lagging(gate: Gate):
+    with paused(*gate.cluster.standbys):
+        gate.cluster.primary.run(WRITE)
+        harness.wait_until(lambda: all(each["replication_delay"] != "0" for each in gate.nodes()[1:]), "both lag")
+        yield
+
+
+@contextlib.contextmanager
+def after_a_refusal(gate: Gate):
+    with gate.wire() as client:
+        client.query(SNAPSHOT)
+        client.query(READ)
+        assert client.query("SELECT pg_advisory_xact_lock(1)").error["C"] == "40001"
+    yield
+
+
 WRITE = "INSERT INTO other VALUES (1)"
+SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
 CAUSAL = {"causal_reads": "global"}
 DRIVER = {"load_balance_driver_transactions": "on", **CAUSAL}
+REPEATABLE = {"load_balance_repeatable_read": "on", **CAUSAL}
 CASES = [
     Case("read_balanced", [READ], {"backend_weight0": 1, "backend_weight1": 0, "backend_weight2": 0},
          {"backend_weight1": 1, "backend_weight2": 1, "user_redirect_preference_list": ".*:standby"}),
@@ -157,24 +187,38 @@ CASES = [
     Case("transaction_savepoint", in_transaction("SAVEPOINT a", READ), {}, DRIVER,
          in_transaction("SAVEPOINT a", READ, begin="BEGIN READ ONLY")),
     Case("transaction_setting", in_transaction("SET work_mem = '5MB'", READ, begin="BEGIN READ ONLY"), {}, DRIVER),
-    Case("repeatable_read_only", in_transaction(READ, READ, begin="BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"),
-         {}, {"load_balance_repeatable_read": "on", **CAUSAL}),
+    Case("repeatable_read_only", in_transaction(READ, READ, begin=SNAPSHOT), {}, REPEATABLE),
+    Case("snapshot_on_primary", in_transaction("TABLE staging", READ, begin=SNAPSHOT), REPEATABLE,
+         ddl="ALTER TABLE staging SET LOGGED", first_reason="unlogged_table"),
+    Case("remembered_transaction", in_transaction(READ, begin=SNAPSHOT), REPEATABLE, around=after_a_refusal,
+         restarts=True),
+    Case("load_balance_off", [READ], {"load_balance_mode": "off"}, {"load_balance_mode": "on"}, restarts=True),
+    Case("no_standby", [READ], around=detached),
+    Case("replication_delay", [READ], {"delay_threshold": 1}, around=lagging),
+    Case("unparsed", [f"{READ} WHERE i NOT IN (0{', 0' * 500})"], {"analyze_bytes_max": 1024},
+         {"analyze_bytes_max": 4096}),
+    Case("catalog_unknown", [READ], {"catalog_wait_timeout": 0}, {"catalog_wait_timeout": "10s"}, restarts=True),
+    Case("table_written", in_transaction(WRITE, "SELECT * FROM other"),
+         {"disable_load_balance_on_write": "dml_adaptive"}, new_requests=in_transaction("SELECT * FROM other", WRITE)),
     Case("not_replayed", [WRITE, READ], {"backend_weight0": 1e-9, **CAUSAL}, {"causal_reads_by_table": "on"},
-         around=lambda cluster: paused(*cluster.standbys)),
+         around=lambda gate: paused(*gate.cluster.standbys)),
 ]
 
 
 def follow_remedy(cluster: harness.Cluster, case: Case) -> None:
     with Gate(cluster, **case.settings) as gate:
-        with case.around(cluster):
+        with case.around(gate):
             send(gate, *case.requests)
-        (first,) = balancing(gate)["primary_reads"]
-        assert first["reason"] == case.reason, first
+        remedies = {each["reason"]: each["remedy"] for each in balancing(gate)["primary_reads"]}
+        assert set(remedies) == {case.reason, case.first_reason or case.reason}, remedies
         for name in case.new_settings:
-            assert re.sub(r"\d$", "N", name) in first["remedy"], first
+            assert re.sub(r"\d$", "N", name) in remedies[case.reason], remedies
         if case.ddl:
             send(gate, case.ddl)
         gate.write_conf(**case.new_settings)
+        if case.restarts:
+            gate.stop()
+            gate.start()
 
         def is_balanced() -> bool:
             gate.reload()
