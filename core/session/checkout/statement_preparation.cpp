@@ -121,9 +121,25 @@ void prepare_and_describe(analysis_access session, server_link& link,
     session.work().own.shape = 0;
 }
 
-}  // namespace
+/// A failed transaction cannot prepare what `ROLLBACK; EXECUTE p` needs. Returns a command that
+/// ends the failure and leaves the first statement of such a Query the same effect, or an empty
+/// string.
+std::string recovery_for(analysis_access session, server_link& link)
+{
+    const auto& facts = session.work().facts;
+    // The client would miss the ParameterStatus of a setting that the command undoes.
+    if (link.status != 'E' || !facts || !facts->is_multi() || !session.work().items.empty() ||
+        session.record().settings.has_uncommitted() ||
+        !lacks_statements(session.record(), session.work(), link))
+        return {};
+    const auto& first = facts->first();
+    if (ends_transaction(first)) return "ROLLBACK AND CHAIN";
+    const bool has_savepoint = first.kind == statement_kind::rollback_to_savepoint &&
+                               first.name.find('"') == std::string::npos;
+    return has_savepoint ? fmt::format(R"(ROLLBACK TO "{}")", first.name) : std::string{};
+}
 
-task<bool> replay_statements(failure_access session, server_link& link)
+task<bool> prepare_missing(failure_access session, server_link& link)
 {
     auto& client = session.client();
     const auto facts = session.work().facts;
@@ -165,6 +181,21 @@ task<bool> replay_statements(failure_access session, server_link& link)
         }
     }
     co_return true;
+}
+
+}  // namespace
+
+task<bool> replay_statements(failure_access session, server_link& link)
+{
+    const auto recovery = recovery_for(session, link);
+    if (!recovery.empty() && !co_await run_internal(session, link, recovery)) co_return true;
+    const bool is_served = co_await prepare_missing(session, link);
+    if (!recovery.empty() && !link.is_broken() && !session.client().is_over()) {
+        (void)co_await run_internal(session, link,
+                                    R"(ROLLBACK TO "pgtorii: the transaction has failed before")");
+        if (link.status != 'E') link.residue.add(residue::broken);
+    }
+    co_return is_served;
 }
 
 task<bool> describe_sql_statements(state_check_access session)

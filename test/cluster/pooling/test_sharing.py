@@ -1131,6 +1131,21 @@ def test_a_statement_that_can_not_be_prepared_again(cluster):
         assert first.query("EXECUTE p").error["C"] == "26000"
 
 
+def test_a_query_that_ends_a_failed_transaction_can_execute_a_statement(cluster):
+    ends = (("COMMIT", "I"), ("ROLLBACK", "I"), ("ROLLBACK AND CHAIN", "T"), ("ROLLBACK TO a", "T"))
+    with Gate(cluster, **ONE_LINK, weights=(1, 0),
+              worker_threads=1) as gate, gate.wire() as first, gate.wire() as second:
+        first.query("PREPARE p AS SELECT current_setting('transaction_read_only')")
+        for end, status in ends:
+            second.query("DEALLOCATE ALL")
+            assert first.query("BEGIN READ ONLY; SAVEPOINT a; SELECT 1 / 0").status == "E"
+            assert first.query("ROLLBACK TO b; EXECUTE p").error["C"] == "3B001"
+            answer = first.query(f"{end}; EXECUTE p")
+            assert (answer.tags, answer.status) == (["ROLLBACK", "SELECT 1"], status), end
+            assert answer.one == ("on" if status == "T" else "off")
+            first.query("ROLLBACK")
+
+
 def test_a_pin_outlives_a_discard_before_it(cluster):
     for behind in ("SELECT pg_advisory_lock(7), 1 / (length(name) - 3) FROM place", "SELECT setseed(0.5)"):
         with Gate(cluster, **ONE_LINK, weights=(1, 0), query_wait_timeout=1) as gate:
