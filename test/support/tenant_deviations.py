@@ -234,9 +234,9 @@ class Deviations:
             return [_raise(SERIALIZATION_FAILURE, IS_SNAPSHOT_READER)]
         return None
 
-    # A request that gets no connection. If it begins a transaction, that has failed; a lone BEGIN is acknowledged, and
-    # the next statement gets the error. Reads and DML fail. Any other request ends the session, and so may one that has
-    # not arrived whole, or whose code pgtorii does not know.
+    # A request that gets no connection. If it begins a transaction, that has failed; a lone BEGIN that arrives whole is
+    # acknowledged, and the next statement gets the error. Reads and DML fail. Any other request ends the session, and so
+    # may one that has not arrived whole, or whose code pgtorii does not know.
 
     def _refusal(self, session: Session, unit: Unit, failed: str, code: str) -> list[str] | None:
         if session.status != "I":
@@ -246,12 +246,14 @@ class Deviations:
                      or (failed == "COMMIT" and len(unit.executed) > 1))
             if stays and unit.replies[-1][-1].body == b"E":
                 return ["ROLLBACK", "BEGIN", _raise(code)] if session.status == "E" or session.may_be_refused else None
+            if failed == MISSING and session.status == "E" and session.may_be_refused:  # instead of 26000
+                return ["ROLLBACK", "BEGIN", _raise(code)]
             ends_block = ["ROLLBACK"] * (failed == "COMMIT")
             return [*ends_block, _raise(code)] if session.may_be_refused else None
         if not self._is_pool_full:
             return None
         if unit.leaves_block_open:
-            return None if unit.is_lone_begin else ["BEGIN", _raise(code)]
+            return None if unit.is_lone_begin and not unit.is_interrupted else ["BEGIN", _raise(code)]
         return [_raise(code)] if all(map(_concerns_only_rows, unit.outside_blocks(unit.executed))) else None
 
     def _may_end(self, session: Session, unit: Unit) -> bool:
