@@ -3,6 +3,7 @@
 #include "core/base/sql_text.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/checkout/outdated_plans.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/statement_replay.hpp"
@@ -56,18 +57,14 @@ bool may_join_transaction(const routing::session_tracker& tracker, const server_
            tracker.modes().level == routing::isolation::repeatable_read;
 }
 
-/// Returns true if the primary must take a snapshot before the request changes the transaction's
-/// characteristics. PostgreSQL rejects that after the first query (25001), but the earlier queries
-/// ran elsewhere.
-bool must_take_snapshot(const transaction& transaction, const unit_at_work& work)
+/// Returns true if the snapshot must precede the request, because it is sent as a whole. Within
+/// other requests, take_snapshot_in_request() serves.
+bool must_take_snapshot(analysis_access session)
 {
-    if (transaction.status() != 'T' || transaction.has_snapshot() || !work.facts) return false;
-    const auto& first = work.facts->first();
-    const bool changes_modes =
-        first.kind == routing::statement_kind::set_transaction ||
-        first.kind == routing::statement_kind::begin ||
-        (first.kind == routing::statement_kind::set && routing::is_transaction_setting(first.name));
-    return changes_modes && transaction.has_read_elsewhere();
+    const auto& work = session.work();
+    return session.transaction().status() == 'T' && work.facts &&
+           (work.items.empty() || work.way.is_single_statement) &&
+           needs_earlier_snapshot(session.record(), session.transaction(), *work.facts);
 }
 
 constexpr std::string_view isolation_query = "SHOW default_transaction_isolation";
@@ -193,7 +190,7 @@ server_link* ready_connection(connection_access session, int node)
     const bool is_on_standby = link->node() != lease.main_node();
     if (is_on_standby ? !is_standby_ready(session.record(), session.transaction(), work, *link)
                       : (session.transaction().is_deferred() && !work.way.sends_deferred_begin) ||
-                            must_take_snapshot(session.transaction(), work))
+                            must_take_snapshot(session))
         return nullptr;
     if (!work.needed_statements.empty()) {
         // The Query that sets application_name drops the unnamed statement, which may be needed.
@@ -281,7 +278,7 @@ task<connection_readiness> replay_state(replay_access session, server_link& link
     if (link.node() == lease.main_node()) {
         if (session.transaction().is_deferred() && !co_await replay_transaction(session, link))
             co_return connection_readiness::lost;
-        if (must_take_snapshot(session.transaction(), session.work())) {
+        if (must_take_snapshot(session)) {
             if (co_await run_internal(session, link, "SELECT 1"))
                 session.transaction().note_snapshot();
             if (link.is_broken()) co_return connection_readiness::lost;

@@ -3,6 +3,7 @@
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
+#include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -318,6 +319,11 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
         if (names_statements(item)) {
             write_before();
             replay_named(session.home(), session.record(), session.transaction(), link, item);
+        }
+        if (item.type == 'E' && link.node() == session.lease().main_node() &&
+            needs_earlier_snapshot(session.record(), session.transaction(), *facts)) {
+            write_before();
+            take_snapshot_in_request(session.home(), link);
         }
         if (facts->uses_process_ids && item.type == 'E') {
             write_before();

@@ -6,6 +6,7 @@
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/process_lookups.hpp"
+#include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -41,6 +42,8 @@ void prepare_embedded_query(pinning_access session, server_link& link,
     for (const auto& name :
          foreign_statements(session.record(), session.lease(), work, link, *work.facts))
         close_server_statement(session.home(), link, name);
+    if (needs_earlier_snapshot(session.record(), session.transaction(), *work.facts))
+        take_snapshot_in_request(session.home(), link);
     if (must_discard_sequences(session, link, work.facts))
         discard_sequences_in_request(session.home(), link);
     work.needed_statements.clear();
