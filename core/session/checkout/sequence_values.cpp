@@ -3,6 +3,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
+#include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/parts/internal_messages.hpp"
 
 #include <algorithm>
@@ -96,12 +97,23 @@ bool must_discard_sequences(pinning_access session, server_link& link,
             pin(session, "numbers from sequences");
     }
     if (use.is_clean_call && are_values_unwanted(session, link)) return false;
+    // DISCARD takes a snapshot, and would make `SET TRANSACTION ...; INSERT ...` fail.
+    if (link.status == 'T' && !use.reads_values &&
+        first.begin_isolation != routing::isolation::unspecified)
+        return false;
     return (use.advances || use.reads_values) && link.residue.remove(residue::foreign_sequences);
 }
 
 void discard_sequences_before_request(pinning_access session, server_link& link)
 {
     if (session.work().way.is_single_statement && session.work().way.plain_read) return;
+    // DISCARD takes a snapshot, so it must follow such statements, inside the request.
+    const auto precedes_snapshot = [](const request_message& item) {
+        const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
+        return facts && (changes_characteristics(facts->first()) ||
+                         facts->first().kind == routing::statement_kind::lock);
+    };
+    if (link.status == 'T' && std::ranges::any_of(session.work().items, precedes_snapshot)) return;
     const bool is_needed =
         std::ranges::any_of(session.work().items, [&](const request_message& item) {
             const bool prepares = item.type == 'P' || item.type == 'B';
