@@ -44,7 +44,10 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
     if (standby_statements.empty() || client.settings->repair_memory_size == 0) return;
     constexpr std::size_t whole_name_bytes_max = 59;  // a longer name may have been truncated
     const auto name = last_quoted(fields.message.value_or(""));
-    if (name && name->size() <= whole_name_bytes_max && !work.portals.find(*name)) return;
+    if (name && name->size() <= whole_name_bytes_max) {
+        const auto* const opened = work.portals.find(*name);
+        if (!opened || opened->node == portal::unplaced || opened->node == link.node()) return;
+    }
     remember_writes(client, record, standby_statements);
     report_as_retryable(
         client, work, fields,
