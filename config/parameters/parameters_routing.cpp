@@ -187,12 +187,10 @@ constexpr parameter load_balancing_rows[] = {
     row<&settings::load_balance_driver_transactions>(
         "load_balance_driver_transactions", "off",
         "Load-balances the reads of a transaction also if BEGIN is sent in one batch with them, as "
-        "pgjdbc does, "
-        "or if their Sync comes late. With causal_reads, settings and savepoints no longer keep a "
-        "READ ONLY "
-        "transaction on the primary. A transaction fails with SQLSTATE 40001 if it uses a table "
-        "again that was "
-        "emptied, replaced or altered since it read it on a standby.")
+        "pgjdbc does, or if their Sync comes late. With causal_reads, savepoints no longer keep a "
+        "transaction's reads on the primary, nor do settings if it is READ ONLY. A transaction "
+        "fails with SQLSTATE 40001 if it uses a table again that was emptied, replaced or altered "
+        "since it read it on a standby.")
         .at_reload()
         .ours(),
     row<&settings::load_balance_repeatable_read>(

@@ -569,7 +569,7 @@ bool counts_as_write(const query_facts& facts, const rules& rules, const catalog
             statement = content_of(each.kind == sk::prepare ? *each.inner : *prepared);
             if (statement == nullptr) return true;
         }
-        if (rules.is_exempt_setting(each)) return false;
+        if (rules.is_exempt_command(each)) return false;
         if (each.kind == sk::set || is_set_by_select(each))
             return each.counts_as_write || !rules.may_balance_after(each);
         if (statement->kind != sk::select && statement->kind != sk::copy_to)

@@ -100,9 +100,10 @@ constexpr reason_row reason_rows[] = {
      "Set up auth_query, or add the user to pool_passwd."},
     {reason::transaction_setting, "transaction_setting",
      "the transaction has changed a setting, which counts as a write",
-     "Set causal_reads = global (or cluster), and load_balance_driver_transactions = on if the "
-     "transaction is READ ONLY. Otherwise run SET before BEGIN, or set "
-     "load_balance_after_set_config = on for set_config() and SET LOCAL."},
+     "For SET LOCAL and set_config(), set load_balance_after_set_config = on. Run any other SET "
+     "before BEGIN, or declare the transaction READ ONLY and set load_balance_driver_transactions "
+     "= on. "
+     "Either parameter is safe only with causal_reads = global (or cluster)."},
     {reason::transaction_may_write, "transaction_may_write", "the transaction is not READ ONLY",
      "Set load_balance_read_write_transactions = on and causal_reads = global (or cluster), or "
      "declare the transaction READ ONLY."},
@@ -114,8 +115,7 @@ constexpr reason_row reason_rows[] = {
      "Set load_balance_driver_transactions = on and causal_reads = global (or cluster). Without "
      "causal reads, a program that reads and then writes can lose updates while a standby lags."},
     {reason::transaction_savepoint, "transaction_savepoint", "the transaction has a savepoint",
-     "Declare the transaction READ ONLY, and set load_balance_driver_transactions = on and "
-     "causal_reads = global (or cluster)."},
+     "Set load_balance_driver_transactions = on and causal_reads = global (or cluster)."},
     {reason::repeatable_read_only, "repeatable_read_only",
      "the transaction is REPEATABLE READ and READ ONLY",
      "Set load_balance_repeatable_read = on and causal_reads = global (or cluster), and "

@@ -58,15 +58,18 @@ bool rules::may_balance_after(const statement_facts& setting) const
            !may_write_by_lists(parameters_, "set_config");
 }
 
-bool rules::is_exempt_setting(const statement_facts& facts) const
+bool rules::is_exempt_command(const statement_facts& facts) const
 {
-    if (!parameters_.load_balance_after_set_config) return false;
+    const bool follows_drivers = balances_whole_read_only(isolation::read_committed);
+    if (is_savepoint_command(facts) || facts.kind == statement_kind::set_constraints)
+        return follows_drivers;
     if (facts.kind == statement_kind::set_transaction) {
-        return facts.name == "transaction" && facts.begin_isolation == isolation::read_committed &&
+        return (follows_drivers || parameters_.load_balance_after_set_config) &&
+               facts.name == "transaction" && facts.begin_isolation == isolation::read_committed &&
                !facts.begin_uncommitted && !facts.begin_read_write;
     }
-    return facts.change == setting_change::set_local && !is_transaction_setting(facts.name) &&
-           !facts.changes_default_isolation;
+    return parameters_.load_balance_after_set_config && facts.change == setting_change::set_local &&
+           !is_transaction_setting(facts.name) && !facts.changes_default_isolation;
 }
 
 bool rules::balances_repeatable_read() const

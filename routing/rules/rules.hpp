@@ -59,9 +59,9 @@ public:
     /// Returns true if reads may leave the primary after this SET LOCAL or SELECT set_config().
     /// Pgpool-II counts both as writes, and applications rely on the current rows that follow.
     bool may_balance_after(const statement_facts& setting) const;
-    /// Returns true for another SET LOCAL, or a SET TRANSACTION, that only
-    /// load_balance_after_set_config exempts from counting as a write.
-    bool is_exempt_setting(const statement_facts& facts) const;
+    /// Returns true for another command within a transaction that counts as a write unless
+    /// load_balance_after_set_config or load_balance_driver_transactions exempts it.
+    bool is_exempt_command(const statement_facts& facts) const;
     /// Returns true if a REPEATABLE READ READ ONLY transaction may run on a standby.
     bool balances_repeatable_read() const;
     /// Returns true if a standby follows all settings and savepoints of a READ ONLY transaction at

@@ -168,7 +168,7 @@ void session_tracker::sent(const query_facts& facts, const rules& rules,
         if (each.kind == sk::select || each.kind == sk::prepare ||
             !is_independent_of_snapshot(each))
             note_snapshot(context.is_on_standby);
-        if ((sets && !each.counts_as_write) || rules.is_exempt_setting(each))
+        if ((sets && !each.counts_as_write) || rules.is_exempt_command(each))
             has_chosen_tenant_ = unit_.chooses_tenant = true;
         note_end(each, writes);
         const auto* const work = work_of(each, context.prepared);
@@ -225,7 +225,8 @@ void session_tracker::completed(const statement_facts& facts, std::string_view t
     } else if (ends_transaction(facts.kind)) {
         end_transaction(facts, facts.kind != sk::rollback && tag != "ROLLBACK");
     } else if (facts.kind == sk::savepoint) {
-        if (!unit_.may_have_state || !is_read_only_at_top_) unshare(reason::transaction_savepoint);
+        if (!unit_.may_have_state || (is_repeatable_read() && !is_read_only_at_top_))
+            unshare(reason::transaction_savepoint);
     } else if (facts.kind == sk::rollback_to_savepoint) {
         // Which of the two the default is now depends on where it was set: the stricter one.
         default_isolation_ = pending_isolation_ =

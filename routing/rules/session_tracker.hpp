@@ -149,6 +149,8 @@ public:
     /// Returns true once a statement has counted as a write, as a SET on the primary does.
     bool has_session_written() const { return session_written_; }
     bool is_shareable() const { return is_shareable_; }
+    /// Returns true once the transaction has sent a SAVEPOINT.
+    bool has_savepoint() const { return has_savepoint_; }
     bool is_repeatable_read() const { return isolation_ == isolation::repeatable_read; }
     /// Returns true if the transaction is READ ONLY, and a setting or savepoint has counted as a
     /// write.
@@ -198,7 +200,7 @@ private:
         // What the rules allowed when its last statement was sent.
         bool may_be_batch = false;
         bool may_be_repeatable = false;
-        bool may_have_state = false;  // settings and savepoints, if the transaction is READ ONLY
+        bool may_have_state = false;  // savepoints, and settings if the transaction is READ ONLY
     };
 
     void unshare(reason why)
@@ -257,12 +259,6 @@ private:
     std::unique_ptr<table_record> tables_;  // null: none were ever noted
 };
 
-inline bool is_savepoint_command(const statement_facts& facts)
-{
-    return facts.kind == statement_kind::savepoint ||
-           facts.kind == statement_kind::release_savepoint ||
-           facts.kind == statement_kind::rollback_to_savepoint;
-}
 /// Returns true if the statement may run on the primary while its transaction has a snapshot on a
 /// standby.
 bool is_independent_of_snapshot(const statement_facts& facts);

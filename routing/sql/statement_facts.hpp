@@ -332,6 +332,13 @@ inline bool begins_or_ends(const statement_facts& facts)
            facts.kind == statement_kind::rollback;
 }
 
+inline bool is_savepoint_command(const statement_facts& facts)
+{
+    return facts.kind == statement_kind::savepoint ||
+           facts.kind == statement_kind::release_savepoint ||
+           facts.kind == statement_kind::rollback_to_savepoint;
+}
+
 /// New rows, which a sequence may number.
 inline bool inserts_rows(const statement_facts& facts)
 {

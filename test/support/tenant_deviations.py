@@ -234,9 +234,9 @@ class Deviations:
             return [_raise(SERIALIZATION_FAILURE, IS_SNAPSHOT_READER)]
         return None
 
-    # A request that gets no connection. If it begins a transaction, that has failed; a lone BEGIN that arrives whole is
-    # acknowledged, and the next statement gets the error. Reads and DML fail. Any other request ends the session, and so
-    # may one that has not arrived whole, or whose code pgtorii does not know.
+    # A request that gets no connection. If it begins a transaction, that has failed; a lone BEGIN that arrives whole
+    # is acknowledged, and the next statement gets the error. Reads and DML fail. Any other request ends the session,
+    # and so may one that has not arrived whole, or whose code pgtorii does not know.
 
     def _refusal(self, session: Session, unit: Unit, failed: str, code: str) -> list[str] | None:
         if session.status != "I":

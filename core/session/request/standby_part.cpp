@@ -8,7 +8,10 @@ void standby_part::note_read(table_names tables, std::uint64_t version)
 {
     if (tables.empty()) return;
     if (!has_reads()) oldest_read_ = version;
-    for (const auto& each : tables) tables_.try_emplace(each, version);
+    for (const auto& each : tables) {
+        auto& use = tables_[each];
+        if (use.read_version == 0) use.read_version = version;
+    }
 }
 
 void standby_part::note_member(const std::string& table, table_names trees)
@@ -23,17 +26,30 @@ void standby_part::add_members(table_names trees, std::vector<std::string>& tabl
     }
 }
 
-void standby_part::note_locked(table_names tables)
+void standby_part::note_locked(table_names tables, bool is_in_savepoint)
 {
-    for (const auto& each : tables) tables_.insert_or_assign(each, locked);
+    const auto taken = is_in_savepoint ? primary_lock::in_savepoint : primary_lock::until_end;
+    for (const auto& each : tables) {
+        auto& use = tables_[each];
+        use.lock = std::max(use.lock, taken);
+    }
+}
+
+void standby_part::note_rollback_to_savepoint()
+{
+    for (auto& [table, use] : tables_) {
+        if (use.lock == primary_lock::in_savepoint) use.lock = primary_lock::none;
+    }
 }
 
 const std::string* standby_part::find_altered(std::optional<table_names> used,
                                               const altered_tables& altered,
                                               const altered_tables::change& own) const
 {
-    for (const auto& [table, version] : tables_) {
-        if (version == locked || !altered.has_any_since(version)) continue;
+    for (const auto& [table, use] : tables_) {
+        const auto version = use.read_version;
+        if (version == 0 || use.lock != primary_lock::none || !altered.has_any_since(version))
+            continue;
         const auto is_same = [&read = table](const std::string& each) {
             return may_be_same_table(each, read);
         };

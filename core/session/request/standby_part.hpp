@@ -41,7 +41,9 @@ public:
     /// Appends the recorded members of the trees to `tables`.
     void add_members(table_names trees, std::vector<std::string>& tables) const;
     /// Records a statement on the primary, whose locks make DDL wait from now on.
-    void note_locked(table_names tables);
+    void note_locked(table_names tables, bool is_in_savepoint = false);
+    /// Records a ROLLBACK TO, which may release the locks that were taken after any savepoint.
+    void note_rollback_to_savepoint();
     bool has_reads() const { return oldest_read_ != 0; }
     /// Returns false if find_altered() would find nothing for any table.
     bool may_be_outdated(const altered_tables& altered) const
@@ -79,11 +81,14 @@ public:
     bool is_idle() const { return idle_limit_ && idle_limit_->has_passed(); }
 
 private:
-    /// Stands for the version of a table that is locked on the primary.
-    static constexpr std::uint64_t locked = 0;
+    enum class primary_lock : std::uint8_t { none, in_savepoint, until_end };
+    struct table_use {
+        std::uint64_t read_version = 0;  ///< Of the first read elsewhere, or 0.
+        primary_lock lock = primary_lock::none;
+    };
 
-    std::map<std::string, std::uint64_t, std::less<>> tables_;  // the versions of their first reads
-    std::set<std::pair<std::string, std::string>> members_;     // tree and table
+    std::map<std::string, table_use, std::less<>> tables_;
+    std::set<std::pair<std::string, std::string>> members_;  // tree and table
     std::uint64_t oldest_read_ = 0;
     std::uint64_t first_query_ = 0;
     std::optional<runtime::deadline> idle_limit_;

@@ -60,13 +60,10 @@ bool may_read_after(batch_access session, const request_outline::entry& first)
     const auto& rules = *session.client().rules();
     const auto traits = session.record().tracker.traits();
     if (session.transaction().status() == 'T') {
-        const bool sets_savepoint =
-            first.facts && routing::is_savepoint_command(first.facts->first());
         // SET TRANSACTION may still make the transaction READ ONLY.
         const bool sets_modes =
             first.facts && first.facts->first().kind == routing::statement_kind::set_transaction;
-        return sets_modes || (routing::may_share_transaction(traits, rules) &&
-                              (!sets_savepoint || traits.transaction_read_only));
+        return sets_modes || routing::may_share_transaction(traits, rules);
     }
     if (session.transaction().status() != 'I' || !first.facts || traits.session_pinned)
         return false;

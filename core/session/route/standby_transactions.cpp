@@ -230,12 +230,15 @@ void note_tables(analysis_access session, const routing::query_facts_ptr& facts,
     auto& work = session.work();
     if (!facts->is_multi() && routing::begins_or_ends(facts->first())) return;
     if (is_on_primary && !facts->is_plain_read) note_alterations(session, facts);
+    if (std::ranges::count(facts->statements, routing::statement_kind::rollback_to_savepoint,
+                           &routing::statement_facts::kind) > 0)
+        work.standby.note_rollback_to_savepoint();
     // A snapshot's standby keeps its locks.
     if (session.transaction().status() != 'T' || tracker.is_repeatable_read()) return;
     if (is_on_primary) {
         if (work.standby.has_reads() ||
             routing::may_share_transaction(tracker.traits(), *client.rules()))
-            work.standby.note_locked(tables_used_by(session, facts));
+            work.standby.note_locked(tables_used_by(session, facts), tracker.has_savepoint());
         return;
     }
     const auto version = work.way.tables_version;

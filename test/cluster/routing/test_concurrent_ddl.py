@@ -155,6 +155,15 @@ def test_ddl_that_waits_for_the_transaction_gives_it_no_error(cluster):
         assert admin.answer().error is None
 
 
+def test_a_lock_that_a_rollback_to_a_savepoint_has_released_protects_nothing(cluster):
+    with clients_of(cluster) as (reader, admin):
+        read_on_standby(cluster, reader, admin)
+        for each in ("SAVEPOINT a", "INSERT INTO t VALUES (0)", "ROLLBACK TO a"):
+            reader.query(each)
+        assert admin.query("TRUNCATE t").error is None
+        assert reader.query(read()).error["C"] == "40001"
+
+
 def test_a_first_read_waits_for_ddl_on_the_primary(cluster):
     with clients_of(cluster) as (reader, admin):
         for each in (OBJECTS, read(), "BEGIN", "TRUNCATE t"):

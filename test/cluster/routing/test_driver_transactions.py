@@ -18,7 +18,7 @@ SETTINGS = {"load_balance_driver_transactions": "on", "causal_reads": "global"}
 
 
 def prepare(cluster):
-    cluster.run("CREATE TABLE t (i int); CREATE TABLE counter AS SELECT 0 AS n")
+    cluster.run("CREATE TABLE t (i int); CREATE TABLE counter AS SELECT 0 AS n; CREATE SEQUENCE ids")
 
 
 def messages(sql: str) -> list[bytes]:
@@ -161,12 +161,59 @@ def test_a_portal_on_a_standby_ends_with_its_transaction_in_the_same_batch(clust
                 client.query("ROLLBACK")
 
 
-def test_settings_and_savepoints_need_read_only_causal_reads_and_the_parameter(cluster):
+def test_a_transaction_that_may_write_reads_on_a_standby_after_a_savepoint(cluster):
+    """Django's nested atomic() sends a savepoint, and Sequelize and TypeORM set the level after BEGIN."""
+    standby, primary = cluster.standbys[0].port, cluster.primary.port
+    for mode, form in itertools.product(MODES, (wire.query, batch)):
+        with client_of(cluster, pool_mode=mode) as client:
+            for each in ("BEGIN", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "SET CONSTRAINTS ALL DEFERRED",
+                         "SAVEPOINT a"):
+                client.ask(form(each))
+            assert ports(client.ask(form(READ))) == ports(client.ask(batch("SAVEPOINT b", READ))) == [standby]
+            assert client.ask(form("SELECT 1 / 0")).status == "E"
+            client.ask(form("ROLLBACK TO a"))
+            assert ports(client.ask(form(READ))) == [standby]
+            for each in ("UPDATE counter SET n = -1", "RELEASE a"):
+                client.ask(form(each))
+            assert client.ask(form("SELECT current_setting('port'), n FROM counter")).rows == [(str(primary), "-1")]
+            client.query("ROLLBACK")
+
+
+def test_the_modes_of_a_transaction_cannot_change_after_a_read_on_a_standby(cluster):
+    """Otherwise the transaction could commit as SERIALIZABLE, and yet lose an update."""
+    write = "UPDATE counter SET n = -1"
+    for mode, is_split in itertools.product(MODES, ("on", "off")):
+        with client_of(cluster, pool_mode=mode, load_balance_driver_transactions=is_split) as client:
+            for change in ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "BEGIN ISOLATION LEVEL REPEATABLE READ",
+                           "SET transaction_isolation = serializable", "SET TRANSACTION READ WRITE"):
+                show = b"".join(messages("SET LOCAL work_mem = '5MB'"))
+                for request in (batch(change, write), show + batch(change, write), show + FLUSH + batch(change, write),
+                                wire.query(f"SHOW port; {change}; {write}"), show + wire.query(change)):
+                    client.query("BEGIN READ ONLY")
+                    assert ports(client.query(READ)) == [cluster.standbys[0].port]
+                    answer = client.ask(request)
+                    assert (answer.error and answer.error["C"], answer.status) == ("25001", "E"), request
+                    client.query("ROLLBACK")
+
+
+def test_discarding_sequence_values_takes_no_snapshot_before_the_first_query(cluster):
+    statements = ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "INSERT INTO t SELECT nextval('ids') WHERE false")
+    with (Gate(cluster, pool_mode="transaction", num_init_children=1, max_pool=1, **SETTINGS) as gate,
+          gate.wire() as other):
+        for request in (batch(*statements), wire.query("; ".join(statements))):
+            with gate.wire() as client:
+                other.query("SELECT nextval('ids')")
+                client.query("BEGIN READ WRITE")
+                assert client.ask(request).error is None, request
+                client.query("COMMIT")
+
+
+def test_settings_and_savepoints_need_causal_reads_and_the_parameter_and_settings_read_only(cluster):
+    commands = [("SET LOCAL statement_timeout = 5000", "changed a setting"), ("SAVEPOINT a", "has a savepoint")]
     for begin, settings in (("BEGIN", {}), ("BEGIN READ ONLY", {"causal_reads": "off"}),
                             ("BEGIN READ ONLY", {"load_balance_driver_transactions": "off"})):
         with client_of(cluster, **settings) as client:
-            for sql, words in (("SET LOCAL statement_timeout = 5000", "changed a setting"),
-                               ("SAVEPOINT a", "has a savepoint")):
+            for sql, words in commands if settings else commands[:1]:
                 client.query(begin)
                 client.query(sql)
                 assert ports(client.query(READ)) == [cluster.primary.port]

@@ -58,14 +58,16 @@ TEST_CASE("A BEGIN in a batch leaves its transaction shareable only on request")
     CHECK_FALSE(is_shared_after(sharing(true, true), {{begin_snapshot, "TABLE t"}}));
 }
 
-TEST_CASE("Settings and savepoints keep only a transaction that may write on the primary")
+TEST_CASE("Only settings keep a transaction that may write on the primary")
 {
-    const std::string sql = GENERATE("SET LOCAL work_mem = 1", "SET work_mem = 1", "SAVEPOINT a",
-                                     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
+    const std::string sql =
+        GENERATE("SET LOCAL work_mem = 1", "SET work_mem = 1", "SAVEPOINT a",
+                 "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "SET CONSTRAINTS ALL DEFERRED");
     CAPTURE(sql);
     CHECK(is_shared_after(sharing(true, false), {{"BEGIN READ ONLY"}, {sql}}));
     CHECK_FALSE(is_shared_after(sharing(false, true), {{"BEGIN READ ONLY"}, {sql}}));
-    CHECK_FALSE(is_shared_after(sharing(true, true), {{"BEGIN"}, {sql}}));
+    CHECK(is_shared_after(sharing(true, true), {{"BEGIN"}, {sql}}) !=
+          sql.ends_with("work_mem = 1"));
     auto without_causal_reads = sharing(true, true);
     without_causal_reads.causal_reads = config::causality::off;
     CHECK_FALSE(is_shared_after(without_causal_reads, {{"BEGIN READ ONLY"}, {sql}}));
