@@ -234,6 +234,11 @@ def like_pgpool(title: str, more: str = "") -> Kind:
     return Kind(title, title, lambda site: _pgtorii(site, 0, more=more))
 
 
+def pgpool_with(more: str) -> Kind:
+    """The target `pgpool`, with further lines of pgpool.conf."""
+    return Kind("pgpool", "Pgpool-II", lambda site: _pgpool(site, more), is_process_per_client=True)
+
+
 def run_init(program: Path, cluster: harness.Cluster, port: int) -> Path:
     """Runs `pgtorii init`, and returns the directory of the configuration that it has written."""
     files, log = harness.make_directory(), harness.make_directory() / "log"

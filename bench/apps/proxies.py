@@ -15,7 +15,7 @@ import targets
 from apps.application import PASSWORD, ROLE, Application
 from servers import DATABASE
 
-PGPOOL = next(kind for kind in targets.KINDS if kind.key == "pgpool")
+DRIVER_TRANSACTIONS = ("load_balance_driver_transactions = on",)
 PGPOOL_SIZE = targets.Size(clients=32, links=32)  # the default of num_init_children
 
 
@@ -28,12 +28,15 @@ class Target:
     is_pgtorii: bool = True
     is_from_init: bool = False
     settings: tuple[str, ...] = ()
+    primary_weight: int = 1  # unless it is from init
 
 
 TARGETS = {target.key: target for target in (
     Target("direct", "direct", is_pgtorii=False),
     Target("pgpool", "Pgpool-II", is_pgtorii=False),
-    Target("plain", "pgtorii, plain", settings=("load_balance_driver_transactions = on",)),
+    Target("plain", "pgtorii, plain", settings=DRIVER_TRANSACTIONS),
+    Target("pgpool-0", "Pgpool-II, weight 0", is_pgtorii=False, primary_weight=0),
+    Target("plain-0", "pgtorii, plain, weight 0", settings=DRIVER_TRANSACTIONS, primary_weight=0),
     Target("init", "pgtorii, init", is_from_init=True),
     Target("init-transaction", "pgtorii, init, transaction", is_from_init=True, settings=("pool_mode = transaction",)),
 )}
@@ -91,7 +94,8 @@ def running(target: Target, cluster: harness.Cluster, program: Path, settings: S
         with _from_init(cluster, program, lines) as port:
             yield port
     else:
-        kind = targets.like_pgpool(target.title, lines) if target.is_pgtorii else PGPOOL
+        weight = f"backend_weight0 = {target.primary_weight}\n"
+        kind = targets.like_pgpool(target.title, weight + lines) if target.is_pgtorii else targets.pgpool_with(weight)
         proxy = targets.Proxy(kind, cluster, PGPOOL_SIZE, program)
         try:
             yield proxy.port

@@ -90,8 +90,7 @@ def missed_goals(results: Sequence[Result], has_lag: bool) -> Iterator[str]:
                 yield f"{name}: there were errors, stale reads or lost updates"
             if not has_lag and _ratio(result.work) < SHARE_GOAL:
                 yield f"{name}: the standbys have less than {SHARE_GOAL} of the read-only share"
-    plain, pgpool = by_keys.get(("spring", "plain")), by_keys.get(("spring", "pgpool"))
-    # Both draw a server for each session, so only a difference beyond the spread of the rounds counts.
-    if plain and pgpool and not has_lag and len(plain.rounds) > 1 and (
-            max(map(standby_share, plain.rounds)) < min(map(standby_share, pgpool.rounds))):
-        yield f"Missed: Spring; {plain.target.title}: the standbys have less than behind Pgpool-II in every round"
+    # With equal weights, the shares depend on the servers that the few sessions have drawn.
+    plain, pgpool = by_keys.get(("spring", "plain-0")), by_keys.get(("spring", "pgpool-0"))
+    if plain and pgpool and not has_lag and round(_ratio(plain.work), 2) < round(_ratio(pgpool.work), 2):
+        yield f"Missed: Spring; {plain.target.title}: the standbys have less than behind Pgpool-II"
