@@ -145,8 +145,7 @@ link_login::step link_login::on_message(char type)
         return step::need_more;
     case 'N':
         // Between the server's question and its AuthenticationOk libpq takes no notice.
-        if (relays_)
-            link_.login_notices.insert(link_.login_notices.end(), message_.begin(), message_.end());
+        link_.login_notices.insert(link_.login_notices.end(), message_.begin(), message_.end());
         return step::need_more;
     case 'E':
         outcome_.error = protocol::read_error(body).to_error();

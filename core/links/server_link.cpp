@@ -147,6 +147,7 @@ void server_link::park()
 {
     always_assert(ledger.is_idle() && output.is_empty() && carry.empty() && skip_bytes == 0);
     always_assert(cancels_under_way == 0);
+    login_notices = {};
     transport.pause();
 }
 

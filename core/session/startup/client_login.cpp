@@ -314,6 +314,7 @@ bool client_login::finish_login_with_connection(const cancel_key& key)
     }
     lease_.is_exclusive = is_exclusive;
     const auto told = lease_.startup_parameters_of(link);
+    if (has_server_user_) link.login_notices.clear();  // they are about another role
     const bool is_in = admit(told, key, std::exchange(link.login_notices, {}));
     // What a standby asks for nothing may need a password at the primary: that is no proof for the
     // next.

@@ -199,8 +199,9 @@ TEST_CASE("Notices during a login don't disturb it")
     it.says.notice_response({.severity = "WARNING", .sqlstate = "01000", .message = "hm"});
     it.say_welcome();
     it.says.ready_for_query('I');
-    link_login login{*it.link, "u", true};
+    link_login login{*it.link, "u", GENERATE(true, false)};
     CHECK(it.steps(login, 5) == std::vector{step::ready});
     // They are kept for the client, whose library takes none before AuthenticationOk.
+    REQUIRE_FALSE(it.link->login_notices.empty());
     CHECK(it.link->login_notices.front() == std::byte{'N'});
 }
