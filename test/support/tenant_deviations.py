@@ -26,9 +26,10 @@ LEADING_COMMENT = re.compile(r"^(/\*.*\*/|--[^\n]*)\s*")
 READ_OR_DML = re.compile(r"SELECT|INSERT|UPDATE|DELETE")
 CHANGES_SESSION = re.compile(r"pg_try_advisory_lock|set_config", re.IGNORECASE)
 ENDS_WITH_BLOCK = re.compile(r"BEGIN|START|COMMIT|ROLLBACK|SAVEPOINT|SET LOCAL|SET TRANSACTION")
+UNPARSED = re.compile(r"\+1\+1\+|\.{100}|OLD AS")
 # Code whose effects pgtorii may not know: the objects of tenant_roads.py, a statement that it cannot parse, and
 # set_config() unless its arguments are plain constants.
-OPAQUE = re.compile(r"(function|column|procedure|view|table)_\d|\blog\(|^DO |\+1\+1\+|\.{100}|OLD AS|"
+OPAQUE = re.compile(rf"(function|column|procedure|view|table)_\d|\blog\(|^DO |{UNPARSED.pattern}|"
                     r"(?i:set_config)(?!\('[\w.]+', '[^']*', (true|false)\)$)")
 CANNOT_BE_REPLAYED = re.compile(r"advisory_lock|CREATE TEMP")
 NEEDS_PRIMARY = re.compile(r"advisory|FOR SHARE|^(INSERT|UPDATE|DELETE|CREATE|DROP|ALTER|TRUNCATE|GRANT|REVOKE|"
@@ -149,9 +150,12 @@ def _failing_at(unit: Unit, at: int, completed: int, statements: list[str]) -> b
 
 
 class Deviations:
-    """Follows one script. The arguments say which of the parameters that allow SQLSTATE 40001 are in effect."""
+    """Follows one script. The arguments say which of the parameters that allow SQLSTATE 40001 are in effect, and
+    whether pgtorii analyzes functions. If not, a call of any of them, or a trigger anywhere, may end a session with its
+    connection."""
 
-    def __init__(self, *, balances_driver_transactions: bool, balances_repeatable_read: bool):
+    def __init__(self, *, balances_driver_transactions: bool, balances_repeatable_read: bool, analyzes_code: bool):
+        self._analyzes_code = analyzes_code
         self._balances_driver_transactions = balances_driver_transactions
         self._balances_repeatable_read = balances_repeatable_read
         self._sessions: dict[str, Session] = collections.defaultdict(Session)
@@ -173,7 +177,8 @@ class Deviations:
     def _follow_termination(self, step: Step, answers: dict[str, wire.Answer]) -> Amendment | None:
         errors = {client: "{S} {C}".format(**answer.error) if answer.error else "closed"
                   for client, answer in answers.items() if answer.error or not answer.kinds.endswith("Z")}
-        if errors and all(error == SESSION_ENDED and self._sessions.pop(client).may_have_state
+        if errors and all(error == SESSION_ENDED
+                          and (self._sessions.pop(client).may_have_state or not self._analyzes_code)
                           for client, error in errors.items()):
             return Amendment(step, is_compared=False, ended=tuple(errors))
         return None
@@ -246,7 +251,7 @@ class Deviations:
                      or (failed == "COMMIT" and len(unit.executed) > 1))
             if stays and unit.replies[-1][-1].body == b"E":
                 return ["ROLLBACK", "BEGIN", _raise(code)] if session.status == "E" or session.may_be_refused else None
-            if failed == MISSING and session.status == "E" and session.may_be_refused:  # instead of 26000
+            if failed == MISSING and session.status == "E" and self._is_pool_full:  # instead of 26000
                 return ["ROLLBACK", "BEGIN", _raise(code)]
             ends_block = ["ROLLBACK"] * (failed == "COMMIT")
             return [*ends_block, _raise(code)] if session.may_be_refused else None
@@ -259,7 +264,7 @@ class Deviations:
     def _may_end(self, session: Session, unit: Unit) -> bool:
         if not self._is_pool_full or session.status != "I":
             return False
-        if unit.is_interrupted:
+        if unit.is_interrupted or any(UNPARSED.search(text) for texts in unit.texts for text in texts):
             return True
         texts = unit.outside_blocks([LEADING_COMMENT.sub("", text) for texts in unit.texts for text in texts])
         return not unit.leaves_block_open and any(

@@ -55,7 +55,8 @@ class Configuration:
 
     def deviations(self) -> Deviations:
         return Deviations(balances_driver_transactions=DRIVER_TRANSACTIONS in self.turned_on,
-                          balances_repeatable_read=REPEATABLE_READ in self.turned_on)
+                          balances_repeatable_read=REPEATABLE_READ in self.turned_on,
+                          analyzes_code=self.standby != "none" or self.pool_mode != "session" or self.has_cache)
 
     def settings(self) -> dict:
         # Every client may be pinned, and the pool has no spare connection.
