@@ -100,6 +100,14 @@ public:
     bool is_relied_on() const { return is_relied_on_.load(std::memory_order_relaxed); }
     void rely_on();
 
+    /// Records that a query which began at this time has found no code that leaves session state
+    /// without being called by name.
+    void note_no_implicit_state(clock::time_point began) { no_implicit_state_at_ = began; }
+    bool has_no_implicit_state_since(clock::time_point time) const
+    {
+        return no_implicit_state_at_.load() >= time;
+    }
+
     // The catalog check finds changes that bypass this process: it reads the entries in use again.
 
     bool is_due(clock::time_point now) const
@@ -161,6 +169,7 @@ private:
     std::atomic<clock::time_point> due_at_{clock::time_point::min()};
     std::atomic<clock::time_point> confirmed_until_{clock::time_point::min()};
     std::atomic<clock::time_point> name_hidden_at_{clock::time_point::min()};
+    std::atomic<clock::time_point> no_implicit_state_at_{clock::time_point::min()};
     std::atomic<routing::name_mask> concurrent_writes_{0};
     std::atomic<bool> is_relied_on_{false};
 

@@ -19,6 +19,7 @@ extern const std::string_view types;
 
 // These return one column.
 extern const std::string_view effect_check;
+extern const std::string_view implicit_state;
 extern const std::string_view setting_sources;
 extern const std::string_view snapshot;
 extern const std::string_view load_time;

@@ -4,6 +4,7 @@
 #include "core/session/checkout/connection_exchange.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
+#include "core/session/checkout/implicit_state.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/rerouting.hpp"
 #include "core/session/checkout/shared_channels.hpp"
@@ -212,6 +213,8 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
                 if (!reroute(session, route, outcome)) co_return nullptr;
                 continue;
             }
+            co_await rule_out_implicit_state(session, *link);
+            if (client.is_over()) co_return nullptr;
         }
         if (exposes_foreign_settings(session, *link, only_defines) ||
             (is_final && !client.settings->allow_empty_custom_settings &&

@@ -324,8 +324,10 @@ task<> apply_primary_result(state_check_access session, server_link& link, check
     if (is_shared) co_return;
     tracker.unpin();
     // The end of a transaction that has written may still add state, or bring some back.
-    if (found == check_result::nothing && !tracker.traits().transaction_written)
+    if (found == check_result::nothing && !tracker.traits().transaction_written) {
         pinning.forget_state();
+        pinning.forget_requests();
+    }
 }
 
 task<> check_primary(state_check_access session, server_link& link)

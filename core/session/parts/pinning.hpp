@@ -95,6 +95,11 @@ public:
     /// Returns false if the primary's connection is proven to have no state that the client knows
     /// of.
     bool may_have_state() const { return evidence_ >= evidence::suspected || is_permanent_; }
+    /// Any request may leave state if its effects are not analyzed: see
+    /// checkout/implicit_state.hpp.
+    void note_request(clock::time_point now) { last_request_at_ = now; }
+    void forget_requests() { last_request_at_ = clock::time_point::min(); }
+    clock::time_point last_request_at() const { return last_request_at_; }
     /// Returns the node that has or may have state, or -1.
     int state_node() const { return evidence_ == evidence::none ? -1 : state_node_; }
     /// Describes the state, for the error that reports its loss.
@@ -113,6 +118,7 @@ private:
     const char* pin_ = nullptr;
     const char* state_ = nullptr;
     const char* listed_ = nullptr;
+    clock::time_point last_request_at_ = clock::time_point::min();
     int state_node_ = -1;
     std::uint8_t state_kinds_ = 0;
     bool is_permanent_ = false;

@@ -170,6 +170,7 @@ void send_request(send_access session, server_link& link, const unit& request)
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
     link.residue.add(residue::client_requests);
+    session.pinning().note_request(link.last_request_at);
     if (begins) queue_begin(session, link);
     if (request.type != unit::kind::query && work.way.is_single_statement)
         record_portal(transaction, work, link.node());

@@ -54,6 +54,35 @@ def test_a_session_with_state_from_a_function_ends_with_its_connection(cluster):
                     assert client.is_closed()
 
 
+def test_state_that_no_statement_names_is_not_lost_unnoticed(cluster):
+    """Each case defines something whose code runs in the query."""
+    def trigger(body: str) -> str:
+        return (f"CREATE FUNCTION own.act() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {body}; RETURN NEW; END$$;"
+                "CREATE TRIGGER act BEFORE INSERT ON own.t FOR EACH ROW EXECUTE FUNCTION own.act()")
+
+    insert = "INSERT INTO own.t DEFAULT VALUES"
+    leaving = [(trigger(each), insert) for each in (
+        "SET search_path = a", "PERFORM enter('a')", "PERFORM pg_advisory_lock(7)", "EXECUTE 'SET ROLE tenant'",
+        "-- a remark\nLISTEN news", "CREATE TEMP TABLE kept ()")]
+    leaving += [("CREATE VIEW own.v AS SELECT set_config('search_path', 'a', false)", "TABLE own.v"),
+                ("ALTER TABLE own.t ALTER i SET DEFAULT lead(7)::int", insert),
+                ("CREATE FUNCTION held(own.t) RETURNS bool LANGUAGE sql AS 'SELECT lead(7)';" + insert,
+                 "SELECT t.held FROM own.t")]
+    clean = [(trigger(each), insert) for each in (
+        "UPDATE entry\n  SET i = 1", "SET LOCAL work_mem = '9MB'", "PERFORM set_config('a.b', 'c', true)",
+        "PERFORM pg_advisory_xact_lock(7)", "EXECUTE 'UPDATE ' || 'entry' || ' SET i = 1'")]
+    with Gate(cluster, **UNANALYZED) as gate:
+        for case in leaving + clean:
+            definition, query = case
+            cluster.run(f"CREATE SCHEMA own; CREATE TABLE own.t (i int); {definition}")
+            with gate.wire(application_name="stateful") as client:
+                play(client, [query])
+                cluster.primary.terminate(CLIENTS)
+                error = client.query("INSERT INTO public.entry VALUES (1)").error
+                assert (error and (error["S"], error["C"])) == (("FATAL", "57P01") if case in leaving else None), case
+            cluster.run("DROP SCHEMA own CASCADE")
+
+
 def test_a_session_whose_functions_have_left_nothing_goes_on(cluster):
     for settings in CONFIGURATIONS:
         with Gate(cluster, limits={"state_check": 1}, **settings) as gate:

@@ -1,0 +1,36 @@
+#include "core/session/checkout/implicit_state.hpp"
+
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "routing/catalog/queries.hpp"
+
+#include <fmt/format.h>
+
+namespace pgtorii::core {
+
+runtime::task<> rule_out_implicit_state(replay_access session, server_link& link)
+{
+    auto& client = session.client();
+    const auto& lease = session.lease();
+    if (lease.shares_connections() || lease.links.size() > 1 ||
+        client.settings->pin_unknown_functions == config::unknown_function_policy::trust ||
+        client.catalog().has_no_implicit_state_since(session.pinning().last_request_at()) ||
+        needs_effect_analysis(client, lease))
+        co_return;
+    const auto began = clock::now();
+    const bool has_answer = co_await run_internal(session, link, routing::queries::implicit_state,
+                                                  query_purpose::state_check);
+    if (link.is_broken() || client.is_over()) co_return;
+    const auto& own = session.work().own;
+    if (has_answer && own.value.empty()) co_return client.catalog().note_no_implicit_state(began);
+    client.send_fatal(
+        {.sqlstate = "57P01",
+         .message = "terminating connection because its server connection was replaced",
+         .detail =
+             has_answer
+                 ? fmt::format("The code of {} may have left session state there.", own.value)
+                 : "Could not find out whether a trigger or a view has left session state there."});
+    client.is_ending = true;
+}
+
+}  // namespace pgtorii::core
