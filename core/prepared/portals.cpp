@@ -1,6 +1,8 @@
 #include "core/prepared/portals.hpp"
 
 #include <algorithm>
+#include <span>
+#include <unordered_set>
 #include <utility>
 
 namespace pgtorii::core {
@@ -144,10 +146,28 @@ void portals::lose(portal_loss loss)
     if (has_lost) last_loss_ = std::move(loss);
 }
 
+template <class Predicate>
+void portals::close_earlier_if(Predicate is_closed)
+{
+    std::unordered_set<std::string_view> bound_later;
+    for (const auto& each : std::span{journal_}.subspan(answered_count_)) {
+        if (each.type == 'B') bound_later.insert(each.name);
+    }
+    if (is_closed({}, unnamed_) && !bound_later.contains({})) unnamed_ = {};
+    std::erase_if(named_, [&](const auto& each) {
+        return is_closed(each.first, each.second) && !bound_later.contains(each.first);
+    });
+}
+
+void portals::close_cursor(std::string_view name)
+{
+    close_earlier_if(
+        [name](std::string_view each, const portal&) { return name.empty() || each == name; });
+}
+
 void portals::forget(int node)
 {
-    if (unnamed_.node == node) unnamed_ = {};
-    std::erase_if(named_, [node](const auto& each) { return each.second.node == node; });
+    close_earlier_if([node](std::string_view, const portal& each) { return each.node == node; });
 }
 
 void portals::forget_elsewhere(int node)

@@ -83,6 +83,8 @@ public:
     void close(std::string_view name);
     /// Closes all portals, as the end of a transaction does.
     void close_all();
+    /// Applies a completed CLOSE, or CLOSE ALL if `name` is empty.
+    void close_cursor(std::string_view name);
     /// Assigns the portals that were opened since the last call to this node.
     void place(int node);
     /// Marks the portals of a server as lost. They no longer count as open.
@@ -118,6 +120,9 @@ private:
         /// The message's sequence number among those of its type.
         std::uint32_t number = 0;
     };
+    /// Spares the portals whose Bind is unanswered: they follow the statement that has completed.
+    template <class Predicate>
+    void close_earlier_if(Predicate is_closed);
     void undo_last();
     const portal* find_entry(std::string_view name) const;
     bool has_open_named() const;

@@ -22,13 +22,13 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
                  std::string_view tag)
 {
     if (!tag.starts_with("CLOSE")) return;
-    if (!name.empty()) return work.portals.close(significant_part(name));
+    work.portals.close_cursor(significant_part(name));
+    if (!name.empty()) return;
     // Close the portals on standbys too, so that their names can be reused.
     for (const auto& link : lease.links) {
         if (link->residue.has(residue::read_transaction) && link->ledger.is_idle())
             send_internal_query(home, *link, "CLOSE ALL");
     }
-    work.portals.close_all();
 }
 
 /// Records a SET or RESET. Each server reports the resulting application_name itself.

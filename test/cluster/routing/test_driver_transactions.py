@@ -145,6 +145,15 @@ def test_a_rollback_to_a_savepoint_closes_only_the_later_portals(cluster):
         assert client.ask(execute("late", 1), SYNC).error["C"] == "34000"
 
 
+def test_a_portal_that_is_bound_behind_a_rollback_to_a_savepoint_stays(cluster):
+    with client_of(cluster) as client:
+        client.query("BEGIN; SAVEPOINT a; SELECT 1 / 0")
+        client.send(*messages("ROLLBACK TO a"), parse(READ), bind(), FLUSH)
+        for kind in "2C2":
+            client.answer(until=kind)
+        assert len(ports(client.ask(execute(), SYNC))) == 1
+
+
 def test_a_portal_on_a_standby_ends_with_its_transaction_in_the_same_batch(cluster):
     rows, update = "SELECT current_setting('port') FROM counter, generate_series(1, 9)", "UPDATE t SET i = 1"
     ends = (["COMMIT"], ["ROLLBACK"], ["COMMIT", update], ["COMMIT AND CHAIN"], ["ROLLBACK", "BEGIN"], ["CLOSE ALL"])

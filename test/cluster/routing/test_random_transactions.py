@@ -43,7 +43,7 @@ def statement(rng: random.Random) -> str:
 
 def messages(rng: random.Random, sql: str = "") -> bytes:
     if sql or rng.random() < 0.65:
-        return parse(sql or statement(rng)) + bind() + execute()
+        return parse(sql or statement(rng)) + bind() + FLUSH * (rng.random() < 0.1) + execute()
     portal = rng.choice("ppq")
     opening = parse(ROWS) + bind(portal=portal)
     return rng.choices((opening + execute(portal, 1), opening, execute(portal, 1), execute(portal),
