@@ -216,6 +216,8 @@ class Deviations:
                     other.has_lost_table |= other is not session and other.status != "I"
         # pgtorii analyzes a Query before it has run, and so does not know a statement that this Query prepares.
         session.may_have_state |= any(re.search(rb"(?s)^Q.*PREPARE (\w+) .*EXECUTE \1", each) for each in unit.messages)
+        # Nor does it know what a name means after that request has changed the search path.
+        session.may_have_state |= bool(re.search(rb"(?s)search_path.*label\(", b"".join(unit.messages)))
         began_alone = session.status == "I" and unit.is_lone_begin
         session.may_be_refused = self._is_pool_full and (began_alone or session.may_be_refused)
         session.status = received[-1].text() if received and received[-1].kind == "Z" else "E"
