@@ -211,7 +211,7 @@ class Deviations:
         for text in {text for texts in unit.texts for text in texts}:
             session.may_have_state |= bool(OPAQUE.search(text) or CANNOT_BE_REPLAYED.search(text))
             session.may_have_temporary_tables |= "CREATE TEMP" in text or "writing_" in text
-            if DESTRUCTIVE_DDL.search(text) and not unit.failure():
+            if DESTRUCTIVE_DDL.search(text):  # even if it has failed
                 for other in self._sessions.values():
                     other.has_lost_table |= other is not session and other.status != "I"
         # pgtorii analyzes a Query before it has run, and so does not know a statement that this Query prepares.
@@ -236,6 +236,8 @@ class Deviations:
         needs_primary = len(unit.texts[at]) > 1 or any(  # a Query of several statements always does
             NEEDS_PRIMARY.search(each) or OPAQUE.search(each)
             or (session.may_have_temporary_tables and MAY_BE_TEMPORARY.search(each)) for each in unit.texts[at])
+        # After a Flush, the rest of a request stays on the primary once a savepoint has gone there.
+        needs_primary |= unit.is_interrupted and any("SAVEPOINT" in each for each in unit.executed)
         if self._balances_repeatable_read and needs_primary and not session.was_sent_to_primary:
             session.was_sent_to_primary = True
             return [_raise(SERIALIZATION_FAILURE, IS_SNAPSHOT_READER)]
@@ -253,13 +255,16 @@ class Deviations:
                      or (failed == "COMMIT" and len(unit.executed) > 1))
             if stays and unit.replies[-1][-1].body == b"E":
                 return ["ROLLBACK", "BEGIN", _raise(code)] if session.status == "E" or session.may_be_refused else None
-            if failed == MISSING and session.status == "E" and self._is_pool_full:  # instead of 26000
+            # Only a server knows which error an unknown statement gets in a failed transaction.
+            is_unknown = failed == MISSING or any(UNPARSED.search(text) for texts in unit.texts for text in texts)
+            if is_unknown and session.status == "E" and self._is_pool_full:
                 return ["ROLLBACK", "BEGIN", _raise(code)]
             ends_block = ["ROLLBACK"] * (failed == "COMMIT")
             return [*ends_block, _raise(code)] if session.may_be_refused else None
         if not self._is_pool_full:
             return None
-        if unit.leaves_block_open:
+        ends_later = unit.is_interrupted and unit.replies[-1][-1].body == b"E" and any(map(BEGINS.match, unit.executed))
+        if unit.leaves_block_open or ends_later:
             return None if unit.is_lone_begin and not unit.is_interrupted else ["BEGIN", _raise(code)]
         return [_raise(code)] if all(map(_concerns_only_rows, unit.outside_blocks(unit.executed))) else None
 
