@@ -162,6 +162,11 @@ void apply_effects(reply_access session, server_link& link, const routing::state
     if (routing::is_savepoint_command(facts) && record.tracker.is_shareable() &&
         !record.settings.keep_savepoint_command(text))
         record.tracker.keep_transaction();
+    // A custom setting stays defined when it is rolled back, but a standby no longer replays it.
+    if (const auto* const standby = joined_connection(session.lease());
+        standby && facts.kind == statement_kind::rollback_to_savepoint &&
+        !standby->custom_names.statement_for(record.custom_names).empty())
+        record.tracker.keep_transaction();
     // A standby that has joined before the first query has the former isolation level.
     if (facts.begin_isolation != routing::isolation::unspecified &&
         !session.transaction().has_read_elsewhere())

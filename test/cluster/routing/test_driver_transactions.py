@@ -145,6 +145,14 @@ def test_a_rollback_to_a_savepoint_closes_only_the_later_portals(cluster):
         assert client.ask(execute("late", 1), SYNC).error["C"] == "34000"
 
 
+def test_a_custom_setting_stays_defined_after_a_rollback_to_a_savepoint(cluster):
+    for mode, begin in itertools.product(MODES, ("BEGIN", "BEGIN READ ONLY")):
+        with client_of(cluster, pool_mode=mode) as client:
+            for each in (begin, READ, "SAVEPOINT a", "SELECT set_config('app.rolled', '1', true)", "ROLLBACK TO a"):
+                client.query(each)
+            assert client.query("SELECT current_setting('app.rolled', true) FROM counter").one == ""
+
+
 def test_a_portal_that_is_bound_behind_a_rollback_to_a_savepoint_stays(cluster):
     with client_of(cluster) as client:
         client.query("BEGIN; SAVEPOINT a; SELECT 1 / 0")
