@@ -214,8 +214,9 @@ class Deviations:
             if DESTRUCTIVE_DDL.search(text):  # even if it has failed
                 for other in self._sessions.values():
                     other.has_lost_table |= other is not session and other.status != "I"
-        # pgtorii analyzes a Query before it has run, and so does not know a statement that this Query prepares.
-        session.may_have_state |= any(re.search(rb"(?s)^Q.*PREPARE (\w+) .*EXECUTE \1", each) for each in unit.messages)
+        # pgtorii may not know the effects of an EXECUTE in a Query of several statements.
+        session.may_have_state |= any(message[:1] == b"Q" and b"EXECUTE " in message and len(texts) > 1
+                                      for message, texts in zip(unit.messages, unit.texts, strict=True))
         # Nor does it know what a name means after that request has changed the search path.
         session.may_have_state |= bool(re.search(rb"(?s)search_path.*label\(", b"".join(unit.messages)))
         began_alone = session.status == "I" and unit.is_lone_begin
@@ -236,8 +237,10 @@ class Deviations:
         needs_primary = len(unit.texts[at]) > 1 or any(  # a Query of several statements always does
             NEEDS_PRIMARY.search(each) or OPAQUE.search(each)
             or (session.may_have_temporary_tables and MAY_BE_TEMPORARY.search(each)) for each in unit.texts[at])
-        # After a Flush, the rest of a request stays on the primary once a savepoint has gone there.
-        needs_primary |= unit.is_interrupted and any("SAVEPOINT" in each for each in unit.executed)
+        # So does an unknown statement, and a read that shares the rest of an interrupted request with a command.
+        needs_primary |= failed == MISSING or (unit.is_interrupted and any(map(ENDS_WITH_BLOCK.match, unit.executed)))
+        if self._balances_repeatable_read and needs_primary and session.status == "E" and session.was_sent_to_primary:
+            return ["ROLLBACK", "BEGIN", _raise(SERIALIZATION_FAILURE)] if at == completed == 0 else None
         if self._balances_repeatable_read and needs_primary and not session.was_sent_to_primary:
             session.was_sent_to_primary = True
             return [_raise(SERIALIZATION_FAILURE, IS_SNAPSHOT_READER)]
@@ -252,7 +255,7 @@ class Deviations:
             # The block remains, and has failed, if its end arrives in parts and gets no connection. It also does if
             # other statements share the request of COMMIT, because one of them may be BEGIN.
             stays = ((self._is_pool_full and unit.is_interrupted and ENDS.match(failed))
-                     or (failed == "COMMIT" and len(unit.executed) > 1))
+                     or (failed == "COMMIT" and len({text for texts in unit.texts for text in texts}) > 1))
             if stays and unit.replies[-1][-1].body == b"E":
                 return ["ROLLBACK", "BEGIN", _raise(code)] if session.status == "E" or session.may_be_refused else None
             # Only a server knows which error an unknown statement gets in a failed transaction.

@@ -71,17 +71,24 @@ class Events:
             self._is_waiting(self._blockers[-1])
 
     def _free_pool(self) -> None:
+        # If pinned clients hold all connections, no blocker gets one.
+        is_held_by_clients = not any(map(_has_input, self._blockers))
         for each in self._blockers:
+            if is_held_by_clients:
+                self._cancel(each)
             each.send(wire.query("ROLLBACK"))
         while self._blockers:
             self._spare.append(each := self._blockers.pop(0))
             errors = [each.answer().error for _ in range(2)]
-            assert not any(errors), errors
+            assert all(not error or (is_held_by_clients and error["C"] == "57014") for error in errors), errors
 
     def cancel_if_waiting(self, client: wire.Wire) -> None:
         if self._blockers and self._is_waiting(client):
-            with wire.Wire(self._gate.port) as canceler:
-                canceler.send(wire.cancel_request(client.pid, client.secret)).read_to_end()
+            self._cancel(client)
+
+    def _cancel(self, client: wire.Wire) -> None:
+        with wire.Wire(self._gate.port) as canceler:
+            canceler.send(wire.cancel_request(client.pid, client.secret)).read_to_end()
 
 
 class _ImpatientClient(wire.Wire):
