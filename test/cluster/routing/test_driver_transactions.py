@@ -200,7 +200,8 @@ def test_the_modes_of_a_transaction_cannot_change_after_a_read_on_a_standby(clus
     """Otherwise the transaction could commit as SERIALIZABLE, and yet lose an update."""
     write = "UPDATE counter SET n = -1"
     for mode, is_split in itertools.product(MODES, ("on", "off")):
-        with client_of(cluster, pool_mode=mode, load_balance_driver_transactions=is_split) as client:
+        with client_of(cluster, pool_mode=mode, load_balance_driver_transactions=is_split,
+                       causal_reads_timeout="60s") as client:
             for change in ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "BEGIN ISOLATION LEVEL REPEATABLE READ",
                            "SET transaction_isolation = serializable", "SET TRANSACTION READ WRITE"):
                 show = b"".join(messages("SET LOCAL work_mem = '5MB'"))
