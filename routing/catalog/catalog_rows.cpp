@@ -96,21 +96,19 @@ std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& out)
     return bytes + finish_code(out.code);
 }
 
-/// Derives a foreign key's action from its trigger function on the referenced table, such as
-/// "RI_FKey_cascade_del".
+/// Adds a foreign key that refers to the relation. The row's name has its confdeltype and
+/// confupdtype, or is empty if the key is not enforced. TRUNCATE follows it in either case.
 void add_foreign_key(const catalog_row& row, writes_entry& out)
 {
     using namespace table_event;
-    const auto has = [&row](std::string_view part) {
-        return row.name.find(part) != std::string::npos;
+    const auto add = [&](unsigned event, char action) {
+        if (action == 'c') out.cascades.push_back({event, row.object, event});
+        if (action == 'n') out.cascades.push_back({event, row.object, update});
+        if (action == 'd') out.cascades.push_back({event, row.object, update | defaults});
     };
-    if (!has("RI_FKey_") || has("check")) return;
-    const auto events = has("_del") ? delete_ : update;
-    if (events == delete_)
-        out.cascades.push_back({table_event::truncate, row.object, table_event::truncate});
-    if (has("cascade")) out.cascades.push_back({events, row.object, events});
-    if (has("setnull")) out.cascades.push_back({events, row.object, update});
-    if (has("setdefault")) out.cascades.push_back({events, row.object, update | defaults});
+    add(table_event::truncate, 'c');
+    add(delete_, letter_at(row.name, 0));
+    add(update, letter_at(row.name, 1));
 }
 
 void add_action(const catalog_row& row, oid table, writes_entry& out)
@@ -142,8 +140,9 @@ std::size_t read_rows(row_list rows, oid object, writes_entry& out)
         } else if (row.what == "columns") {
             for (const auto each : oids_in(row.text)) out.expressions.add_type(each);
             if (row.object != 0) out.defaults.effects |= effect::advances_sequence;
-        } else if (row.what == "expression" || row.what == "built-in trigger") {
+        } else if (row.what == "expression") {
             add_node_tree(row.text, out.expressions);
+        } else if (row.what == "foreign key") {
             add_foreign_key(row, out);
         } else if (row.what == "trigger" || row.what == "rule" || row.what == "refresh") {
             add_action(row, object, out);
@@ -268,9 +267,8 @@ name_mask names_in(const catalog_row& row)
     // An index or a sequence may belong to a partition, so DDL on the parent table can change it.
     if (is("dependent")) names |= dependent_objects | tree_members;
     if (is("type") && row.name == "c") names |= dependent_objects;
-    // An RI_FKey_*_del trigger: DDL on the referencing table of the foreign key can change this
-    // one.
-    if (row.name.ends_with("_del\"")) names |= dependent_objects;
+    // DDL on the referencing table can drop the key.
+    if (is("foreign key")) names |= dependent_objects;
     return names;
 }
 

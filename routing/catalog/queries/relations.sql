@@ -62,9 +62,19 @@ FROM family, (SELECT NULL::pg_node_tree AS stxexprs) AS before_version_14, LATER
     WHERE is_written AND (relkind = 'p' OR parent IS NOT NULL)
         AND partrelid = ANY (member || ARRAY(SELECT pg_partition_ancestors(parent)::oid))
     UNION ALL
-    -- TRUNCATE follows a foreign key even if its triggers are disabled.
-    SELECT CASE WHEN tgfoid >= 16384 THEN 'trigger' ELSE 'built-in trigger' END,
-           CASE WHEN tgfoid >= 16384 THEN tgfoid ELSE tgconstrrelid END,
-           CASE WHEN tgfoid >= 16384 THEN concat(tgdeferrable, tgtype) ELSE tgfoid::regproc::text END, tgqual::text, 'write'
-    FROM pg_trigger WHERE is_written AND relhastriggers AND tgrelid = member AND (tgenabled <> 'D' OR tgfoid < 16384)
+    SELECT CASE WHEN tgfoid >= 16384 THEN 'trigger' ELSE 'expression' END, tgfoid, concat(tgdeferrable, tgtype),
+           tgqual::text, 'write'
+    FROM pg_trigger
+    WHERE is_written AND relhastriggers AND tgrelid = member AND tgenabled <> 'D' AND (tgfoid >= 16384 OR tgqual IS NOT NULL)
+    UNION ALL
+    -- The foreign keys that refer to it, with or without triggers. pg_constraint (2606) has no index on confrelid, and a
+    -- condition on classid inside OFFSET 0 could select the wrong index of pg_depend.
+    SELECT 'foreign key', k.*, '', 'write'
+    FROM (SELECT classid, objid FROM pg_depend
+          WHERE is_written AND refclassid = 1259 AND refobjid = member AND deptype = 'n' OFFSET 0) AS d,
+        (SELECT true AS conenforced) AS before_version_18, LATERAL (
+        SELECT conrelid, CASE WHEN conenforced THEN concat(confdeltype, confupdtype) END
+        FROM pg_constraint AS own WHERE classid = 2606 AND oid = objid AND confrelid = member
+            -- The partitions of a referencing table have copies of its key, which add nothing.
+            AND confrelid IS DISTINCT FROM (SELECT confrelid FROM pg_constraint WHERE oid = own.conparentid) OFFSET 0) AS k
     OFFSET 0) AS details WHERE is_root OR is_written OFFSET 0) AS r

@@ -403,3 +403,33 @@ def test_a_new_instance_ignores_results_in_memcached_from_before_ddl(cluster):
         stage.define("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t")
         stages.reads(stage.client(other), "TABLE w", "2", "the first client of another pgtorii")
     play(cluster, run_case, stages.CACHED_SESSIONS)
+
+
+# TRUNCATE ... CASCADE ------------------------------------------------------------------------------------------------
+
+def check_truncate_cascade(stage: Stage, definitions: str, truncated: str = "p", read: str = "c") -> None:
+    stage.define(definitions)
+    refill = ("DELETE FROM c", "DELETE FROM p", "INSERT INTO p VALUES (1)", "INSERT INTO c VALUES (1)")
+    check_freshness(stage, stage.client(), stage.client(), f"SELECT count(*) FROM {read}",
+                    [f"TRUNCATE {truncated} CASCADE"], before=refill)
+
+
+def foreign_key_cases(clause: str = "", then: str = "") -> dict[str, tuple]:
+    plain = "CREATE TABLE {0} (id int PRIMARY KEY);"
+    parted = "CREATE TABLE {0} (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE {0}1 PARTITION OF {0} DEFAULT;"
+    key = f"ALTER TABLE c ADD FOREIGN KEY (id) REFERENCES p {clause}; {then}"
+    return {"plain tables": (plain.format("p") + plain.format("c") + key,),
+            "a referenced partition": (parted.format("p") + plain.format("c") + key, "p1"),
+            "a referencing partition": (parted.format("p") + parted.format("c") + key, "p", "c1")}
+
+
+def test_truncate_follows_a_foreign_key_with_disabled_triggers(cluster):
+    play(cluster, check_truncate_cascade, CACHED, variants=foreign_key_cases(then="ALTER TABLE p DISABLE TRIGGER ALL"))
+
+
+def test_truncate_follows_a_foreign_key_without_triggers(cluster):
+    """Before PostgreSQL 18, only a change of the catalog gives such a key."""
+    deletion = """WITH gone AS (DELETE FROM pg_trigger WHERE tgisinternal RETURNING oid, tableoid)
+        DELETE FROM pg_depend USING gone WHERE classid = gone.tableoid AND objid = gone.oid"""
+    cases = foreign_key_cases("NOT ENFORCED") if cluster.major >= 18 else foreign_key_cases(then=deletion)
+    play(cluster, check_truncate_cascade, CACHED, variants=cases)

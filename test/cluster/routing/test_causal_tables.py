@@ -157,6 +157,18 @@ def test_no_read_is_stale_with_the_query_cache(cluster):
     check_all_writes(cluster, 3, causal_reads="global", memory_cache_enabled="on")
 
 
+def test_truncate_counts_for_a_table_whose_foreign_key_is_not_enforced(cluster):
+    if cluster.major < 18:
+        raise harness.NotApplicable("NOT ENFORCED requires PostgreSQL 18")
+    cluster.run("CREATE TABLE facts (n int PRIMARY KEY); CREATE TABLE loose (n int REFERENCES facts NOT ENFORCED)")
+    with by_table_proxy(cluster, causal_reads="global", causal_reads_timeout=0) as gate, gate.wire() as client:
+        for _ in range(3):
+            run(client, "INSERT INTO loose VALUES (1)", "SELECT count(*) FROM loose")
+            catch_up(cluster, client)
+            with paused(*cluster.standbys):
+                assert run(client, "TRUNCATE facts CASCADE", "SELECT count(*) FROM loose") == [("0",)]
+
+
 def test_a_snapshot_taken_by_a_read_of_an_unchanged_table_has_all_writes(cluster):
     for options in ("", r"-c default_transaction_isolation=repeatable\ read"):
         with by_table_proxy(cluster, causal_reads="global") as gate, gate.wire(options=options) as client:

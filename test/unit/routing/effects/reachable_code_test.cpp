@@ -66,11 +66,8 @@ TEST_CASE("A foreign key widens only the writes that can fire its action")
 {
     for (const bool on_update : {false, true}) {
         row_source source;
-        source.table(20'001, "a", "t",
-                     {{"built-in trigger", 20'002, "\"RI_FKey_cascade_del\""},
-                      {"built-in trigger", 20'002,
-                       on_update ? "\"RI_FKey_setnull_upd\"" : "\"RI_FKey_noaction_upd\""}});
-        source.table(20'002, "a", "u", {{"built-in trigger", 20'003, "\"RI_FKey_cascade_del\""}});
+        source.table(20'001, "a", "t", {{"foreign key", 20'002, on_update ? "cn" : "ca"}});
+        source.table(20'002, "a", "u", {{"foreign key", 20'003, "ca"}});
         source.table(20'003, "a", "v");
         for (const char* sql : {"INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING",
                                 "COPY t FROM STDIN", "INSERT INTO t TABLE v"})
@@ -83,6 +80,15 @@ TEST_CASE("A foreign key widens only the writes that can fire its action")
               "MERGE INTO t USING u ON true WHEN MATCHED THEN DELETE"})
             CHECK(source.facts(sql).written_tables == name_list{"a.t", "a.u", "a.v"});
     }
+}
+
+TEST_CASE("Only TRUNCATE follows a foreign key that is not enforced")
+{
+    row_source source;
+    source.table(20'001, "a", "t", {{"foreign key", 20'002}});
+    source.table(20'002, "a", "u");
+    CHECK(source.facts("DELETE FROM t").written_tables == name_list{"a.t"});
+    CHECK(source.facts("TRUNCATE t CASCADE").written_tables == name_list{"a.t", "a.u"});
 }
 
 TEST_CASE("A function resolves names under its own search_path and owner")
