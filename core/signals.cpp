@@ -39,10 +39,17 @@ signal_watch::signal_watch(boost::asio::io_context& home, handler on_request)
     wait();
 }
 
+void signal_watch::stop()
+{
+    is_stopped_ = true;
+    signals_.cancel();
+}
+
 void signal_watch::wait()
 {
     signals_.async_wait([this](const boost::system::error_code& failure, int signal_number) {
-        if (failure) return;
+        // cancel() does not reach a handler that is already queued.
+        if (failure || is_stopped_) return;
         wait();
         on_request_(request_of(signal_number), signal_number);
     });

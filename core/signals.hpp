@@ -33,13 +33,14 @@ public:
 
     signal_watch(boost::asio::io_context& home, handler on_request);
     /// No call comes after it. On the context's thread, or when that does not run.
-    void stop() { signals_.cancel(); }
+    void stop();
 
 private:
     void wait();
 
     boost::asio::signal_set signals_;
     handler on_request_;
+    bool is_stopped_ = false;
 };
 
 }  // namespace pgtorii::core

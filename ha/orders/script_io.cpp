@@ -41,7 +41,6 @@ public:
     {
         arm(timer_, std::move(command), clock::now());
     }
-    ~progress_logger() { timer_->cancel(); }
     progress_logger(const progress_logger&) = delete;
     progress_logger& operator=(const progress_logger&) = delete;
 
@@ -50,13 +49,16 @@ private:
                     clock::time_point begun)
     {
         timer->expires_after(report_period);
-        timer->async_wait([timer, command = std::move(command), begun](error_code cancelled) {
-            if (cancelled) return;
+        timer->async_wait([weak = std::weak_ptr{timer}, command = std::move(command),
+                           begun](error_code cancelled) {
+            // The timer may have expired just before the script ended.
+            const auto kept = weak.lock();
+            if (cancelled || !kept) return;
             const auto length =
                 std::chrono::duration_cast<std::chrono::seconds>(clock::now() - begun);
             log(message_level::log,
                 fmt::format("script is still running after {} s", length.count()), command);
-            arm(timer, command, begun);
+            arm(kept, command, begun);
         });
     }
 

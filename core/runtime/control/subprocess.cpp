@@ -231,14 +231,15 @@ result<std::shared_ptr<running_shell>> start(executor home, const shell_command&
 
 awaitable<shell_outcome> run_shell(executor home, shell_command command)
 {
-    // A cancelled task still kills and reaps: its waits must not throw.
-    co_await asio::this_coro::throw_if_cancelled(false);
     shell_outcome outcome;
     const auto started = start(home, command);
     if (!started) {
         outcome.failure = started.error();
         co_return outcome;
     }
+    // A cancelled task still kills and reaps: its waits must not throw. The setting belongs to the
+    // whole task, which could not be stopped if a return left it off.
+    co_await asio::this_coro::throw_if_cancelled(false);
     const auto& shell = *started;
     shell->watch(command.time_limit);
     if (command.kill) {

@@ -5,12 +5,14 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 
 import psycopg2
 
 import harness
 import wire
 from gate import Gate
+from scenario import AdminGate
 from test_console import CONSOLE_SETTINGS, Console
 
 STANDBYS = 0
@@ -158,3 +160,23 @@ def test_ten_restarts_refuse_no_connection_and_write_no_row_twice(cluster):
     with cluster.primary.session() as conn:
         assert conn.rows("SELECT writer, i FROM written ORDER BY 1, 2") == [
             (writer, i) for writer, count in enumerate(counts) for i in range(count)]
+
+
+def test_a_stop_ends_although_signals_keep_coming(cluster):
+    for _ in range(20):
+        with Gate(cluster) as gate:
+            limit = time.monotonic() + harness.WAIT_LIMIT
+            while "system is shutdown" not in gate.log.since():
+                assert time.monotonic() < limit, "pgtorii has not shut down"
+                for number in (signal.SIGINT, signal.SIGSTOP, signal.SIGTERM, signal.SIGQUIT, signal.SIGCONT):
+                    gate.process.send_signal(number)
+            # A signal that comes after the shutdown may end the process.
+            assert harness.wait_for_end(gate.process) <= 0
+            gate.start()
+
+
+def test_a_stop_ends_after_a_command_could_not_be_started():
+    too_long_for_execve = "true " + "x" * 200_000
+    with harness.Cluster(1) as cluster, AdminGate(cluster, failover_command=too_long_for_execve) as gate:
+        gate.ask("D", 1)
+        gate.log.wait_for("script failed")

@@ -131,3 +131,17 @@ TEST_CASE("Signals have Pgpool-II's meaning")
                                                             {report_usr1, SIGUSR1},
                                                             {stop_smart, SIGTERM}});
 }
+
+TEST_CASE("A signal that is queued when the watch stops does not keep the context running")
+{
+    boost::asio::io_context home{1};
+    int count = 0;
+    core::signal_watch watch{home, [&](core::signal_request, int) {
+                                 if (++count == 1) watch.stop();
+                             }};
+    ::raise(SIGINT);
+    ::raise(SIGINT);
+    home.poll();
+    CHECK(home.stopped());
+    CHECK(count == 1);
+}

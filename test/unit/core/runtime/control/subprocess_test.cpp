@@ -130,3 +130,23 @@ TEST_CASE("A cancelled task kills its command and waits for its end")
     CHECK(tasks.task_count() == 0);
     CHECK(tasks.failure_count() == 0);
 }
+
+TEST_CASE("A task can be stopped after its command could not be started")
+{
+    boost::asio::io_context context{1};
+    task_group tasks(context.get_executor());
+    bool has_waited = false;
+    // NOLINTNEXTLINE: the group keeps it to its end
+    tasks.spawn([&]() -> awaitable<void> {
+        shell_command command;
+        command.text.assign(8'000'000, ' ');  // too long for execve()
+        const auto outcome = co_await run_shell(context.get_executor(), std::move(command));
+        CHECK(outcome.failure);
+        tasks.stop();
+        timer pause{context.get_executor(), 1ms};
+        (void)co_await pause.async_wait(tuple_token);
+        has_waited = true;
+    });
+    context.run();
+    CHECK_FALSE(has_waited);
+}
