@@ -20,7 +20,7 @@ struct config_file {
     std::set<std::string> secret_files{};      ///< The paths that include_secrets names.
 };
 
-/// Loads the file and its includes, and keeps their text for comparison at the next reload.
+/// Loads the file and its includes, and keeps their text for reread_secret_files().
 config_file read_config_file(const std::string& path);
 
 /// Reads the files of include_secrets again, and takes all other texts from `earlier`.

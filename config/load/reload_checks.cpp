@@ -1,7 +1,7 @@
 #include "config/load/reload_checks.hpp"
 
+#include "config/load/reload.hpp"
 #include "config/load/written_value.hpp"
-#include "config/parameters/names.hpp"
 #include "config/parameters/parameter.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/base/always_assert.hpp"
@@ -13,73 +13,102 @@
 namespace pgtorii::config {
 namespace {
 
-/// A reload is rejected if one of these parameters changes because its line is gone. Their defaults
-/// admit more clients, grant other privileges, or protect connections less. Tokens, admin_users and
-/// stats_users are not listed, because deleting such a line revokes access.
-constexpr std::string_view access_parameters[] = {
-    "enable_pool_hba",
-    "pool_passwd",
-    "auth_query",
-    "auth_user",
-    "auth_dbname",
-    "auth_cache_expire",
-    "auth_delay",
-    "clear_text_requires_ssl",
-    "allowed_database_list",
-    "denied_database_list",
-    "database_alias_list",
-    "server_user_list",
-    "unix_socket_group",
-    "unix_socket_permissions",
-    "ssl",
-    "ssl_ca_cert",
-    "ssl_ca_cert_dir",
-    "ssl_crl_file",
-    "ssl_ciphers",
-    "ssl_dh_params_file",
-    "ssl_ecdh_curve",
-    "ssl_min_protocol_version",
-    "ssl_prefer_server_ciphers",
-    "backend_ssl_mode",
-    "backend_ssl_ca_cert",
-    "backend_ssl_crl_file",
-    "backend_ssl_cert",
-    "backend_ssl_key",
-    "patroni_ssl_ca_cert",
-    "pcp_rejoin_user",
-    "rest_open_metrics",
-    "rest_ssl",
-    "wd_authkey",
-    "wd_ssl",
-    "backend_discovery_ssl_name",
-    "proxy_protocol_networks",
-    "server_password_user_list",
+bool always(const settings& /*values*/)
+{
+    return true;
+}
+
+bool has_client_tls(const settings& values)
+{
+    return values.ssl;
+}
+
+bool has_server_tls(const settings& values)
+{
+    return values.backend_ssl_mode == server_tls::automatic
+               ? values.ssl
+               : values.backend_ssl_mode != server_tls::disable;
+}
+
+/// Returns true if backend_ssl_mode demands more than its default does.
+bool has_stricter_server_tls(const settings& values)
+{
+    return has_server_tls(values) && !(values.ssl && values.backend_ssl_mode == server_tls::prefer);
+}
+
+bool has_patroni_tls(const settings& values)
+{
+    return values.patroni_urls.text.find("https://") != std::string::npos;
+}
+
+bool shows_certificate(const settings& values)
+{
+    return values.ssl || (values.use_watchdog && values.wd_ssl);
+}
+
+bool uses_ssl_ca(const settings& values)
+{
+    return shows_certificate(values) ||
+           (has_server_tls(values) && values.backend_ssl_ca_cert.empty());
+}
+
+bool has_any_tls(const settings& values)
+{
+    return shows_certificate(values) || has_server_tls(values) || has_patroni_tls(values);
+}
+
+struct access_parameter {
+    std::string_view name;
+    bool (*is_in_effect)(const settings&) = always;
 };
 
-/// If a truncated file lost one of these parameters, that would go unnoticed until a server fails
-/// or lags.
-constexpr std::string_view safety_parameters[] = {
-    "sr_check_user",
-    "health_check_user",
-    "health_check_period",
-    "auto_promote",
-    "synchronous_mode",
-    "failover_command",
-    "follow_primary_command",
-    "fence_command",
-    "restart_command",
-    "cluster_manager",
-    "use_watchdog",
-    "delegate_ip",
-    "causal_reads",
-    "backend_discovery",
-    "peer_hosts",
-    "server_password_command",
+/// A reload is rejected if one of these parameters is in effect, and changes because its line is
+/// gone. Their defaults admit more clients, grant other privileges, or protect connections less.
+/// Tokens, admin_users and stats_users are not listed, because deleting such a line revokes access.
+constexpr access_parameter access_parameters[] = {
+    {"enable_pool_hba"},
+    {"pool_passwd"},
+    {"auth_query"},
+    {"auth_user"},
+    {"auth_dbname", [](const settings& values) { return !values.auth_user.empty(); }},
+    {"auth_cache_expire"},
+    {"auth_delay"},
+    {"clear_text_requires_ssl",
+     [](const settings& values) { return values.allow_clear_text_frontend_auth; }},
+    {"allowed_database_list"},
+    {"denied_database_list"},
+    {"database_alias_list"},
+    {"server_user_list"},
+    {"unix_socket_group"},
+    {"unix_socket_permissions"},
+    {"ssl"},
+    {"ssl_ca_cert", uses_ssl_ca},
+    {"ssl_ca_cert_dir", uses_ssl_ca},
+    {"ssl_crl_file", shows_certificate},
+    {"ssl_ciphers", has_client_tls},
+    {"ssl_dh_params_file", has_client_tls},
+    {"ssl_ecdh_curve", has_client_tls},
+    {"ssl_min_protocol_version", has_any_tls},
+    {"ssl_prefer_server_ciphers", has_client_tls},
+    {"backend_ssl_mode", has_stricter_server_tls},
+    {"backend_ssl_ca_cert", has_server_tls},
+    {"backend_ssl_crl_file", has_server_tls},
+    {"backend_ssl_cert", has_server_tls},
+    {"backend_ssl_key", has_server_tls},
+    {"patroni_ssl_ca_cert", has_patroni_tls},
+    {"pcp_rejoin_user"},
+    {"rest_open_metrics", [](const settings& values) { return values.rest_port != 0; }},
+    {"rest_ssl", [](const settings& values) { return values.rest_port != 0; }},
+    {"wd_authkey", [](const settings& values) { return values.use_watchdog; }},
+    {"wd_ssl", [](const settings& values) { return values.use_watchdog; }},
+    {"backend_discovery_ssl_name",
+     [](const settings& values) {
+         return values.backend_discovery != discovery_source::off && has_server_tls(values);
+     }},
+    {"proxy_protocol_networks"},
+    {"server_password_user_list",
+     [](const settings& values) { return !values.server_password_command.empty(); }},
 };
-
-/// A file that has lost this many settings from its end counts as truncated. Removing fewer often
-/// just undoes a temporary addition.
-constexpr std::size_t truncated_setting_count_min = 5;
 
 bool has_backend(const settings& values, std::size_t id)
 {
@@ -117,60 +146,20 @@ struct reload_checker {
 
     void check_access() const
     {
-        for (const auto name : access_parameters) {
+        for (const auto& [name, is_in_effect] : access_parameters) {
             const auto* const row = find_plain(name);
             always_assert(row != nullptr);
             if (is_set(std::string{name}) ||
                 row->get(fresh.loaded.values, 0) == row->get(running, 0))
                 continue;
+            // The same reload may turn off the feature that the parameter belongs to.
+            auto with_line = reload(running, fresh.loaded.values).values;
+            const auto failure = row->set(with_line, 0, *row, row->get(running, 0));
+            always_assert(!failure);
+            if (!is_in_effect(running) || !is_in_effect(with_line)) continue;
             refuse(fresh.path, fmt::format("\"{}\" controls access, and is no longer set", name),
                    fmt::format("Restore the line. To return to the default, write {}.",
                                written_setting(name, row->default_text)));
-        }
-    }
-
-    /// Whether `file` has lost more than an administrator usually deletes from its end.
-    bool has_lost_important_settings(const std::string& file) const
-    {
-        const auto backend_count = [](const settings& version) {
-            return std::ranges::count(version.backends, true, &backend::configured);
-        };
-        const auto removed = backend_count(running) - backend_count(fresh.loaded.values);
-        if (removed > (fresh.texts.at(file).empty() ? 0 : 1)) return true;
-        std::size_t count = 0;
-        for (const auto& [name, place] : applied.loaded.places) {
-            if (place.file != file && fresh.texts.contains(place.file)) continue;
-            const auto [row, index, failure] = find_named(name);
-            const auto& values = fresh.loaded.values;
-            if (row->get(values, index) == row->get(applied.loaded.values, index) ||
-                (row->slots == slots::backends && !has_backend(values, index)))
-                continue;
-            if (++count >= truncated_setting_count_min ||
-                std::ranges::count(safety_parameters, std::string_view{name}) > 0)
-                return true;
-        }
-        return false;
-    }
-
-    void check_truncation() const
-    {
-        const auto is_blank = [](unsigned char each) { return each <= ' '; };
-        for (const auto& [file, text] : fresh.texts) {
-            const auto before = applied.texts.find(file);
-            if (before == applied.texts.end() || before->second.size() <= text.size() ||
-                !before->second.starts_with(text))
-                continue;
-            const auto lost = std::string_view{before->second}.substr(text.size());
-            // Without a final newline, shortening the last value is an ordinary edit.
-            const bool ends_in_word = !text.empty() && !is_blank(text.back()) &&
-                                      !is_blank(lost.front()) &&
-                                      lost.find('\n') != std::string_view::npos;
-            if (!ends_in_word && !has_lost_important_settings(file)) continue;
-            refuse(file,
-                   fmt::format("the file appears to be truncated: it has only the first {} of its "
-                               "{} bytes",
-                               text.size(), before->second.size()),
-                   "Restore the file. If you have deleted its end on purpose, append a comment.");
         }
     }
 
@@ -215,7 +204,6 @@ void check_reload(config_file& fresh, const config_file& applied, const settings
         return checker.refuse(fresh.path, "the file is missing or configures no backend",
                               "If the configuration has moved, restart pgtorii.");
     }
-    checker.check_truncation();
     checker.check_access();
     for (std::size_t id = 0; id < running.backends.size(); ++id) checker.check_backend(id);
 }

@@ -97,13 +97,20 @@ def test_only_an_explicit_setting_loosens_access(cluster):
             reload(gate, **{name: None})
 
 
-def test_a_truncated_file_is_rejected(cluster):
-    with AdminGate(cluster) as gate:
-        whole = gate.conf.read_text()
-        for first_lost in ("auto_promote", "backend_hostname2", "backend_port1"):
-            gate.conf.write_text(whole[:whole.index(first_lost)])
-            assert "truncated" in reload(gate, 3)
-            assert gate.one("PGPOOL SHOW auto_promote") == "on" and node_ids(gate) == [0, 1, 2]
+def test_a_reload_accepts_the_backup_of_the_file(cluster):
+    logging = "".join(f"{name} = on\n" for name in ("log_statement", "log_connections", "log_disconnections",
+                                                    "log_hostname", "log_client_messages"))
+    with Gate(cluster) as gate:
+        backup = gate.conf.read_text()
+        for addition in ("auto_promote = on\n", logging, "ssl_ciphers = 'HIGH'\n", "wd_authkey = 'a'\nmax_pool = 3\n",
+                         "backend_ssl_mode = disable\nbackend_ssl_ca_cert = 'system'\n"):
+            before = gate.one(show := f"PGPOOL SHOW {addition.splitlines()[-1].split()[0]}")
+            gate.conf.write_text(backup + addition)
+            reload(gate)
+            assert gate.one(show) != before
+            gate.conf.write_text(backup)
+            reload(gate)
+            assert gate.one(show) == before
 
 
 def test_a_cluster_wide_reload_names_the_node(cluster):

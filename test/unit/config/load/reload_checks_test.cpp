@@ -38,9 +38,8 @@ TEST_CASE("A reload refuses to drop an access parameter, but accepts the line th
 {
     for (const auto* const line :
          {"server_user_list = 'a:b'", "denied_database_list = 'a'", "backend_ssl_mode = require",
-          "ssl = on", "ssl_crl_file = 'a'", "ssl_min_protocol_version = 'TLSv1.3'",
-          "ssl_ciphers = 'HIGH'", "rest_open_metrics = off", "pcp_rejoin_user = 'a'",
-          "wd_authkey = 'a'", "auth_query = 'a'", "unix_socket_permissions = 0700"}) {
+          "ssl = on", "rest_open_metrics = off", "pcp_rejoin_user = 'a'", "auth_query = 'a'",
+          "unix_socket_permissions = 0700"}) {
         CAPTURE(line);
         const auto errors = reload_errors(line, "");
         REQUIRE_THAT(errors, Contains("is no longer set"));
@@ -52,18 +51,43 @@ TEST_CASE("A reload refuses to drop an access parameter, but accepts the line th
     CHECK(reload_errors("rest_act_token = 'a'\nadmin_users = 'a'\n", "").empty());
 }
 
-TEST_CASE("A reload distinguishes a truncated file from deleted last lines")
+TEST_CASE("A reload drops an access parameter only if its feature is off")
 {
-    CHECK_THAT(reload_errors("max_pool = 81\n", "max_pool = 8"), Contains("truncated"));
-    CHECK_THAT(reload_errors("auto_promote = on\n", ""), Contains("truncated"));
-    CHECK_THAT(reload_errors("max_pool = 1\nmin_pool_size = 1\nlog_statement = on\n"
-                             "client_idle_limit = 1\nbackend_weight0 = 1\n",
-                             ""),
-               Contains("truncated"));
-    CHECK(reload_errors("auto_promote = on\n", "#auto_promote = on\n").empty());
-    CHECK(reload_errors("log_statement = on\nlog_connections = on\n", "").empty());
-    CHECK(reload_errors("connect_timeout = 5\n", "").empty());
-    CHECK(reload_errors("max_pool = 81", "max_pool = 8").empty());
+    const std::pair<std::string, std::string> cases[] = {
+        {"ssl = on\n", "ssl_crl_file = 'a'"},
+        {"ssl = on\n", "ssl_ciphers = 'HIGH'"},
+        {"ssl = on\n", "ssl_min_protocol_version = 'TLSv1.3'"},
+        {"backend_ssl_mode = require\n", "ssl_min_protocol_version = 'TLSv1.3'"},
+        {"backend_ssl_mode = require\n", "ssl_ca_cert = 'a'"},
+        {"ssl = on\n", "backend_ssl_ca_cert = 'a'"},
+        {"auth_user = 'a'\n", "auth_dbname = 'a'"},
+        {"allow_clear_text_frontend_auth = on\n", "clear_text_requires_ssl = on"},
+        {"server_password_command = 'a'\n", "server_password_user_list = 'a'"}};
+    for (const auto& [feature, line] : cases) {
+        CAPTURE(feature, line);
+        CHECK_THAT(reload_errors(feature + line, feature), Contains("is no longer set"));
+        CHECK(reload_errors(line, "").empty());
+        CHECK(reload_errors(line, feature).empty());
+    }
+    CHECK(reload_errors("wd_authkey = 'a'", "").empty());
+    CHECK(reload_errors("backend_ssl_mode = disable", "").empty());
+    CHECK(reload_errors("ssl = on\nbackend_ssl_mode = prefer", "ssl = on").empty());
+    CHECK(
+        reload_errors("backend_ssl_mode = require\nssl_ca_cert = 'a'", "backend_ssl_mode = disable")
+            .empty());
+    // ssl stays on until a restart.
+    CHECK_THAT(reload_errors("ssl = on\nssl_ciphers = 'HIGH'", "ssl = off"),
+               Contains("ssl_ciphers"));
+}
+
+TEST_CASE("A reload accepts a file without its last lines")
+{
+    CHECK(reload_errors("max_pool = 81\n", "max_pool = 8").empty());
+    CHECK(reload_errors("auto_promote = on\n", "").empty());
+    CHECK(reload_errors("max_pool = 1\nmin_pool_size = 1\nlog_statement = on\n"
+                        "client_idle_limit = 1\nbackend_weight0 = 1\n",
+                        "")
+              .empty());
 }
 
 TEST_CASE("A reload removes a backend only as a whole, and renumbers none")
@@ -72,7 +96,7 @@ TEST_CASE("A reload removes a backend only as a whole, and renumbers none")
     const std::string two = "backend_hostname2 = 'c'\nbackend_port2 = 5432\n";
     CHECK(reload_errors(one + two, two).empty());
     CHECK(reload_errors(one + two, one).empty());
-    CHECK_THAT(reload_errors(one + two, ""), Contains("truncated"));
+    CHECK(reload_errors(one + two, "").empty());
     CHECK_THAT(reload_errors(one, "backend_hostname1 = 'b'\n"), Contains("backend_port1"));
     CHECK_THAT(reload_errors(one + two, "backend_hostname1 = 'c'\nbackend_port1 = 5432\n"),
                Contains("node 2 cannot become node 1"));
