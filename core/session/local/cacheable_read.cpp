@@ -297,6 +297,8 @@ bool build_cached_reply(local_answer_access session, const cacheable_read& read,
 void send_cached_reply(local_answer_access session, const unit& request, const cacheable_read& read)
 {
     auto& client = session.client();
+    // A Query was logged when it arrived.
+    if (read.statement && client.settings->log_statement) client.log_statement(read.sql);
     client.send_replies();
     if (client.settings->log_per_node_statement)
         client.log_requested(
