@@ -138,6 +138,7 @@ awaitable<reload_result> reloader::run()
     co_await run_refresh_command(next_refresh_command(applied_, *settings_));
     auto fresh = read();
     auto result = report(fresh);
+    const auto diagnostics = fresh.file.loaded.diagnostics;
     if (!command_failure_.empty()) {
         result.reasons.push_back("secret_refresh_command failed: " + command_failure_);
         log_reload(message_level::warning, result.reasons.back());
@@ -163,6 +164,8 @@ awaitable<reload_result> reloader::run()
     }
     result.time = std::chrono::system_clock::now();
     last_ = {.status = result.status, .reasons = result.reasons, .time = result.time};
+    for (const auto& each : diagnostics)
+        std::ranges::replace(last_.reasons, to_text(each), to_text(config::without_commands(each)));
     if (const auto error = redacted_error(fresh.login)) last_.reasons = {to_text(*error)};
     log_reload(message_level::log, fmt::format("reload result: {}", name_of(result.status)));
     log_reload(message_level::log, "reload is complete.");

@@ -28,6 +28,7 @@ struct parameter_states {
     const settings& running;
     const settings& reloaded;
     const config::load_outcome& file;
+    config::privilege asker;
 };
 
 json::object parameter_of(const parameter_states& states, const config::parameter& row,
@@ -42,15 +43,16 @@ json::object parameter_of(const parameter_states& states, const config::paramete
         return config::to_text(row, row.get(version, index));
     };
     const bool changes = text(states.reloaded) != text(states.running);
-    return {{"name", json_text(name)},
-            {"value", json_text(config::shown_value(states.running, row, index))},
-            {"file", json_optional(is_set, json_text(file))},
-            {"line", json_optional(is_set, line)},
-            {"after_reload", json_text(config::shown_value(states.reloaded, row, index))},
-            {"changes_at_reload", changes},
-            {"needs_restart",
-             !states.file.has_errors() && text(states.file.values) != text(states.reloaded)},
-            {"meaning", json_text(row.meaning)}};
+    return {
+        {"name", json_text(name)},
+        {"value", json_text(config::shown_value(states.running, row, index, states.asker))},
+        {"file", json_optional(is_set, json_text(file))},
+        {"line", json_optional(is_set, line)},
+        {"after_reload", json_text(config::shown_value(states.reloaded, row, index, states.asker))},
+        {"changes_at_reload", changes},
+        {"needs_restart",
+         !states.file.has_errors() && text(states.file.values) != text(states.reloaded)},
+        {"meaning", json_text(row.meaning)}};
 }
 
 json::array message_array(const std::vector<std::string>& messages)
@@ -69,7 +71,10 @@ awaitable<web_response> get_parameters(web_call& call)
     // With an error in the file, a reload changes nothing.
     const auto reloaded =
         file.has_errors() ? *running : config::reload(*running, file.values).values;
-    const parameter_states states{*running, reloaded, file};
+    const bool is_administrator = call.access == web_access_level::act;
+    const parameter_states states{*running, reloaded, file,
+                                  is_administrator ? config::privilege::administrator
+                                                   : config::privilege::user};
     json::array all;
     config::for_each_parameter([&](const config::section&, const config::parameter& row) {
         if (!row.alias_of.empty()) return;
@@ -83,7 +88,8 @@ awaitable<web_response> get_parameters(web_call& call)
     json::array diagnostics;
     for (const auto& each : file.diagnostics) {
         if (each.level != config::severity::notice)
-            diagnostics.push_back(json_text(config::to_text(each)));
+            diagnostics.push_back(json_text(
+                config::to_text(is_administrator ? each : config::without_commands(each))));
     }
     co_return json_response(
         json::object{{"parameters", std::move(all)}, {"remarks", std::move(diagnostics)}});

@@ -80,7 +80,7 @@ awaitable<std::string> console::answer(core::console_request query)
     constexpr std::string_view admin_commands[] = {"reload", "pause", "resume", "reconnect",
                                                    "kill"};
     if (keyword == "show" && words.size() == 2) {
-        co_await show(lower_case(argument), out);
+        co_await show(lower_case(argument), query.is_admin, out);
     } else if (std::ranges::count(admin_commands, keyword) == 0 || words.size() > 2) {
         refuse(out, fmt::format("invalid command '{}', use SHOW HELP;", query.text));
     } else if (!query.is_admin) {
@@ -95,7 +95,7 @@ awaitable<std::string> console::answer(core::console_request query)
     co_return std::string{protocol::as_text(out.bytes())};
 }
 
-awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
+awaitable<> console::show(std::string_view what, bool is_admin, protocol::message_buffer& out)
 {
     if (what == "help") {
         out.notice_response({.severity = "NOTICE",
@@ -121,7 +121,8 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
     auto table = command->make(
         {.proxy = proxy_,
          .session_list = snapshot ? &*snapshot : nullptr,
-         .averages = period_.averages(proxy_.cluster()->figures().databases(), clock::now())});
+         .averages = period_.averages(proxy_.cluster()->figures().databases(), clock::now()),
+         .asker = is_admin ? config::privilege::administrator : config::privilege::user});
     table.tag = "SHOW";
     encode(table, out);
 }

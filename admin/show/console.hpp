@@ -25,7 +25,7 @@ public:
 
 private:
     runtime::awaitable<> sample();
-    runtime::awaitable<> show(std::string_view what, protocol::message_buffer& out);
+    runtime::awaitable<> show(std::string_view what, bool is_admin, protocol::message_buffer& out);
     runtime::awaitable<std::string> execute(const core::console_request& query, std::string keyword,
                                             std::string database, protocol::message_buffer& out);
     runtime::awaitable<std::string> pause(const core::console_request& query, std::string database);

@@ -257,7 +257,8 @@ result_table config_table(const console_source& source)
     const auto& settings = *source.proxy.settings();
     config::for_each_parameter([&](const config::section&, const config::parameter& row) {
         if (row.slots != config::slots::none || !row.alias_of.empty()) return;
-        table.rows.push_back({std::string{row.name}, config::shown_value(settings, row, 0),
+        table.rows.push_back({std::string{row.name},
+                              config::shown_value(settings, row, 0, source.asker),
                               std::string{row.default_text},
                               row.context == config::context::restart ? "no" : "yes"});
     });

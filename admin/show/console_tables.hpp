@@ -1,6 +1,7 @@
 #pragma once
 
 #include "admin/show/result_table.hpp"
+#include "config/parameters/parameter.hpp"
 #include "core/base/clock.hpp"
 #include "core/operations.hpp"
 #include "core/statistics/census.hpp"
@@ -51,6 +52,7 @@ struct console_source {
     const core::census* session_list =
         nullptr;  ///< Null unless the command needs the session list.
     std::map<std::string, database_averages> averages{};
+    config::privilege asker = config::privilege::user;
 };
 
 /// A SHOW command of the console.

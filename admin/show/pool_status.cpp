@@ -3,6 +3,7 @@
 #include "admin/show/local_time.hpp"
 #include "admin/show/node_words.hpp"
 #include "config/parameters/parameter.hpp"
+#include "config/parameters/show.hpp"
 #include "config/text/secret.hpp"
 #include "core/base/always_assert.hpp"
 #include "ha/view/cluster_config.hpp"
@@ -215,12 +216,13 @@ std::string number_of(const config::parameter& row, std::int64_t enumerator)
     return std::to_string(enumerator + 1);
 }
 
-std::string value_text(const config::parameter& row, const config::value& value)
+std::string value_text(const config::parameter& row, const config::value& value,
+                       config::privilege asker)
 {
     if (const auto* const flag = std::get_if<bool>(&value)) return *flag ? "1" : "0";
     if (const auto* const real = std::get_if<double>(&value)) return fmt::format("{:.6f}", *real);
     if (const auto* const text = std::get_if<std::string>(&value)) {
-        if (row.is_password && !text->empty()) return "*****";
+        if (!text->empty() && config::is_hidden(row, *text, asker)) return "*****";
         const bool is_null =
             text->empty() && std::ranges::count(lists_null_when_empty, row.name) > 0;
         return is_null ? "(null)" : config::without_passwords(*text);
@@ -248,36 +250,37 @@ void add_plain(result_table& table, std::string_view item, const admin_source& s
     const auto* const row =
         config::find_plain(item == "memqcache_cache_oiddir" ? "memqcache_oiddir" : item);
     always_assert(row);
-    add(table, std::string{item}, value_text(*row, row->get(source.settings, 0)), row->meaning);
-}
-
-void add_slot(result_table& table, std::string_view name, std::size_t index,
-              const config::settings& settings)
-{
-    const auto* const row = config::find_indexed(name);
-    always_assert(row);
-    add(table, config::indexed_name(*row, index), value_text(*row, row->get(settings, index)),
+    add(table, std::string{item}, value_text(*row, row->get(source.settings, 0), source.asker()),
         row->meaning);
 }
 
+void add_slot(result_table& table, std::string_view name, std::size_t index,
+              const admin_source& source)
+{
+    const auto* const row = config::find_indexed(name);
+    always_assert(row);
+    add(table, config::indexed_name(*row, index),
+        value_text(*row, row->get(source.settings, index), source.asker()), row->meaning);
+}
+
 /// What the view knows of a node stands between its parameters.
-void add_backend(result_table& table, const ha::node_view& node, const config::settings& settings)
+void add_backend(result_table& table, const ha::node_view& node, const admin_source& source)
 {
     const auto index = static_cast<std::size_t>(node.id);
     for (const auto name : {"backend_hostname", "backend_port"})
-        add_slot(table, name, index, settings);
+        add_slot(table, name, index, source);
     add(table, fmt::format("backend_weight{}", index),
         fmt::format("{:.6f}", node.weight_normalized), "Share of this server in load balancing.");
-    add_slot(table, "backend_data_directory", index, settings);
+    add_slot(table, "backend_data_directory", index, source);
     add(table, fmt::format("backend_status{}", index), word_of(node.status),
         "Status of this server.");
-    const bool by_time = ha::measures_delay_by_time(settings);
+    const bool by_time = ha::measures_delay_by_time(source.settings);
     add(table, fmt::format("standby_delay{}", index),
         std::to_string(by_time ? node.replication_delay_time.count() : node.replication_delay),
         by_time ? "Replication delay of this server, in microseconds."
                 : "Replication delay of this server, in bytes.");
     for (const auto name : {"backend_flag", "backend_application_name"}) {
-        add_slot(table, name, index, settings);
+        add_slot(table, name, index, source);
     }
 }
 
@@ -291,16 +294,16 @@ result_table pool_status_table(const admin_source& source)
     for (const auto item : items_before_slots) add_plain(table, item, source);
     for (std::size_t i = 0; i < settings.watchdog_nodes.size(); ++i) {
         if (!settings.watchdog_nodes[i].configured) continue;
-        for (const auto name : watchdog_items) add_slot(table, name, i, settings);
+        for (const auto name : watchdog_items) add_slot(table, name, i, source);
     }
     for (std::size_t i = 0; i < settings.heartbeats.size(); ++i) {
         if (!settings.heartbeats[i].configured) continue;
-        for (const auto name : heartbeat_items) add_slot(table, name, i, settings);
+        for (const auto name : heartbeat_items) add_slot(table, name, i, source);
     }
     for (const auto item : items_behind_slots) add_plain(table, item, source);
     if (source.view) {
         for (const auto& node : source.view->nodes) {
-            if (node.port != 0) add_backend(table, node, settings);
+            if (node.port != 0) add_backend(table, node, source);
         }
     }
     // For pgtorii rejoin. Without this feature, the rows are exactly Pgpool-II's.

@@ -2,7 +2,6 @@
 
 #include "admin/show/pool_tables.hpp"
 #include "config/parameters/show.hpp"
-#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -61,6 +60,7 @@ std::string_view sqlstate_of(config::change_failure what)
     case config::change_failure::not_in_session:
         return protocol::sqlstate::cant_change_runtime_param;
     case config::change_failure::bad_value: return protocol::sqlstate::invalid_parameter_value;
+    case config::change_failure::denied: return "42501";
     }
     return protocol::sqlstate::internal_error;
 }
@@ -99,18 +99,12 @@ show_answer answer_to(const core::local_commands::question& asked, const admin_s
     const auto& statement = asked.statement;
     if (statement.kind == routing::statement_kind::pgpool_reset && statement.name == "pool_queries")
         return reset_queries(asked, source);
-    // As in PostgreSQL, a user cannot hide from this log.
-    if (statement.kind == routing::statement_kind::pgpool_set && source.viewer &&
-        equals_ignoring_case(statement.name, "log_min_duration_statement")) {
-        return refusal("42501", "permission denied to set parameter \"log_min_duration_statement\"",
-                       "Only superusers and the users in admin_users may set it.");
-    }
     switch (statement.kind) {
     case routing::statement_kind::pool_show: return show_pool(statement.name, source);
     case routing::statement_kind::pgpool_show:
-        return show_parameters(statement.name, source.settings);
+        return show_parameters(statement.name, source.settings, source.asker());
     case routing::statement_kind::pgpool_set:
-    case routing::statement_kind::pgpool_reset: return change_parameter(asked);
+    case routing::statement_kind::pgpool_reset: return change_parameter(asked, source.asker());
     case routing::statement_kind::pgpool_cache_delete: return done("SET");
     default:
         return refusal(protocol::sqlstate::feature_not_supported,
@@ -130,9 +124,10 @@ show_answer show_pool(std::string_view name, const admin_source& source)
     return found->table(source);
 }
 
-show_answer show_parameters(std::string_view name, const config::settings& settings)
+show_answer show_parameters(std::string_view name, const config::settings& settings,
+                            config::privilege asker)
 {
-    const auto shown = config::show(settings, name);
+    const auto shown = config::show(settings, name, asker);
     if (const auto* const error = std::get_if<config::show_error>(&shown)) {
         // Pgpool-II's SQLSTATE for all of these is XX000, an internal error.
         return refusal(protocol::sqlstate::undefined_object, error->message, error->detail);
@@ -146,7 +141,7 @@ show_answer show_parameters(std::string_view name, const config::settings& setti
     return table;
 }
 
-show_answer change_parameter(const core::local_commands::question& asked)
+show_answer change_parameter(const core::local_commands::question& asked, config::privilege asker)
 {
     const auto& statement = asked.statement;
     if (statement.kind == routing::statement_kind::pgpool_reset && statement.name == "all") {
@@ -156,8 +151,12 @@ show_answer change_parameter(const core::local_commands::question& asked)
     std::optional<std::string_view> wanted;
     if (statement.has_value) wanted = statement.value;
     // Pgpool-II's SQLSTATE for all of these is XX000, an internal error.
-    if (auto failure = asked.changes.change(statement.name, wanted, asked.configured)) {
-        return refusal(sqlstate_of(failure->what), std::move(failure->told.message), {},
+    if (auto failure = asked.changes.change(statement.name, wanted, asked.configured, asker)) {
+        const auto* const detail =
+            failure->what == config::change_failure::denied
+                ? "Only superusers and the users in admin_users may make this change."
+                : "";
+        return refusal(sqlstate_of(failure->what), std::move(failure->told.message), detail,
                        std::move(failure->told.hint));
     }
     return done("SET");

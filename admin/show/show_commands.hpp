@@ -39,6 +39,11 @@ struct admin_source {
     /// The one user whose statements may be shown, as it has logged in and as it is on the servers.
     /// Nullopt: an administrator asks.
     std::optional<std::pair<std::string, std::string>> viewer{};
+
+    config::privilege asker() const
+    {
+        return viewer ? config::privilege::user : config::privilege::administrator;
+    }
 };
 
 using show_answer = std::variant<result_table, protocol::pg_error>;
@@ -48,10 +53,11 @@ using show_answer = std::variant<result_table, protocol::pg_error>;
 show_answer show_pool(std::string_view name, const admin_source& source);
 
 /// PGPOOL SHOW `name`: a parameter, a group of them, or "all".
-show_answer show_parameters(std::string_view name, const config::settings& settings);
+show_answer show_parameters(std::string_view name, const config::settings& settings,
+                            config::privilege asker = config::privilege::user);
 
 /// PGPOOL SET and RESET (RESET ALL has the name "all"): makes the change in the question.
-show_answer change_parameter(const core::local_commands::question& asked);
+show_answer change_parameter(const core::local_commands::question& asked, config::privilege asker);
 
 /// Answers sessions. Any thread.
 class show_commands final : public core::local_commands {

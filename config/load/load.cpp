@@ -288,6 +288,28 @@ std::string to_text(const diagnostic& remark)
     return without_passwords(text);
 }
 
+diagnostic without_commands(diagnostic remark)
+{
+    if (remark.line == 0) return remark;
+    const auto text = to_text(remark);
+    // A message about the syntax may quote the line, whose name may be misspelled. A hint may give
+    // the corrected line.
+    bool may_quote = remark.message.starts_with("syntax error");
+    constexpr std::string_view before_name = "the value of \"";
+    if (const auto at = text.find(before_name); at != std::string::npos) {
+        const auto rest = std::string_view{text}.substr(at + before_name.size());
+        const auto* const row = find_named(rest.substr(0, rest.find('"'))).row;
+        may_quote |= row == nullptr || row->rights == rights::seen_by_administrators;
+    }
+    for_each_parameter([&](const section&, const parameter& row) {
+        may_quote |= row.rights == rights::seen_by_administrators &&
+                     text.find(fmt::format("{} = ", row.name)) != std::string::npos;
+    });
+    if (!may_quote) return remark;
+    return {remark.level, std::move(remark.file), remark.line,
+            "the line is not written as expected", "Run pgtorii --check-config."};
+}
+
 void sort_by_place(std::vector<diagnostic>& remarks, const std::string& main_file)
 {
     std::unordered_map<std::string, std::size_t> files{{main_file, 0}};

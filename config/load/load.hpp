@@ -39,6 +39,10 @@ inline constexpr std::size_t diagnostics_max = 100;
 /// "pgpool.conf:3: error: what is wrong; hint: what would be right". One line.
 std::string to_text(const diagnostic& remark);
 
+/// Returns a remark for readers who are not administrators: without its text if that may quote a
+/// command.
+diagnostic without_commands(diagnostic remark);
+
 /// Puts remarks into the order of lines, file by file, `main_file` first; those on a file as a
 /// whole stand behind its lines.
 void sort_by_place(std::vector<diagnostic>& remarks, const std::string& main_file);

@@ -205,7 +205,7 @@ bool holds_secret(std::string_view name, std::string_view text)
 {
     const auto stem = without_digits(name);
     const auto* const row = row_of(name);
-    return (row != nullptr && row->is_password) || stem.ends_with("_password") ||
+    return (row != nullptr && row->rights == rights::password) || stem.ends_with("_password") ||
            stem == "wd_authkey" || lower_case(text).find("password=") != text.npos ||
            without_passwords(text) != text;
 }

@@ -30,6 +30,19 @@ enum class context : std::uint8_t {
     session,  // at reload, and by PGPOOL SET for one session
 };
 
+/// The asker of SHOW or PGPOOL SET. Administrators are superusers, admin_users, the users of
+/// pcp.conf, and rest_act_token.
+enum class privilege : std::uint8_t { user, administrator };
+
+/// Who may see a parameter, and who may set it in a session if its context allows that.
+enum class rights : std::uint8_t {
+    open,
+    raised_by_users,  // only an administrator may go below the configured value
+    set_by_administrators,
+    seen_by_administrators,  // a command, which may contain a secret in any form
+    password,                // never shown
+};
+
 /// The vector of settings that an indexed parameter (name0, name1 ...) belongs to.
 enum class slots : std::uint8_t { none, backends, watchdog_nodes, heartbeats };
 
@@ -63,11 +76,11 @@ struct parameter {
     config::kind kind = kind::text;
     config::unit unit = unit::none;
     config::context context = context::restart;
+    config::rights rights = rights::open;
     config::slots slots = slots::none;
     pattern_syntax patterns = pattern_syntax::names;  ///< Of a list of patterns.
     bool takes_suffix = true;            ///< A number may have a unit written behind it.
     bool takes_auto = false;             ///< An integer may also be auto_text.
-    bool is_password = false;            ///< SHOW prints stars.
     bool is_octal = false;               ///< SHOW prints an octal number.
     bool is_pair_list = false;           ///< Items are "left:right".
     bool pairs_name_counts = false;      ///< A whole number from 1 stands right of the colon.

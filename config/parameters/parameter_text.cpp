@@ -16,6 +16,18 @@ std::string_view text_of(context when)
     return "";
 }
 
+std::string_view text_of(rights who)
+{
+    switch (who) {
+    case rights::raised_by_users: return " Only an administrator's session may log less.";
+    case rights::set_by_administrators: return " Only administrators may set it.";
+    case rights::seen_by_administrators: return " Only administrators see its value.";
+    case rights::open:
+    case rights::password: break;
+    }
+    return "";
+}
+
 std::string limits_of(const parameter& row)
 {
     if (row.kind == kind::word || !row.words.empty()) {
@@ -45,7 +57,7 @@ std::string limits_of(const parameter& row)
 std::string explained(const parameter& row)
 {
     const auto when = row.change_text.empty() ? text_of(row.context) : row.change_text;
-    return fmt::format("{}{} {}{}", row.meaning, limits_of(row), when,
+    return fmt::format("{}{} {}{}{}", row.meaning, limits_of(row), when, text_of(row.rights),
                        row.is_ours ? " Not in Pgpool-II." : "");
 }
 

@@ -104,10 +104,12 @@ constexpr parameter failover_rows[] = {
     row<&settings::failback_command>(
         "failback_command", "",
         "Shell command run when a backend is attached; takes the failover placeholders.")
+        .command()
         .at_reload(),
     row<&settings::failover_command>(
         "failover_command", "",
         "Shell command run when a backend is detached; takes the failover placeholders.")
+        .command()
         .at_reload(),
     row<&settings::failover_on_backend_error>(
         "failover_on_backend_error", "on",
@@ -124,6 +126,7 @@ constexpr parameter failover_rows[] = {
         "follow_primary_command", "",
         "Shell command run, in streaming mode after a primary change or a promote request, once "
         "for each backend left in down state; takes the failover placeholders.")
+        .command()
         .at_reload(),
     row<&settings::search_primary_node_timeout>(
         "search_primary_node_timeout", "5min",
@@ -198,12 +201,14 @@ constexpr parameter failover_rows[] = {
         "restart_command", "",
         "Shell command that restarts node %d; takes the failover placeholders. If it is set, a "
         "switchover restarts the old primary as a standby of the new one.")
+        .command()
         .at_reload()
         .ours(),
     row<&settings::fence_command>(
         "fence_command", "",
         "Shell command that fences a failed primary, so that it accepts no more writes; takes the "
         "failover placeholders. No standby is promoted until it exits with status 0.")
+        .command()
         .at_reload()
         .ours(),
     row<&settings::failover_hold_timeout>(
@@ -236,11 +241,13 @@ constexpr parameter online_recovery_rows[] = {
         "first recovery stage. Its arguments are the primary's data directory, the target's host "
         "and data directory, the primary's port, the target's node ID and port, and the primary's "
         "host.")
+        .command()
         .at_reload(),
     row<&settings::recovery_2nd_stage_command>(
         "recovery_2nd_stage_command", "",
         "Script file name, inside the data directory of the main node, run for the second recovery "
         "stage (replicating modes only).")
+        .command()
         .at_reload()
         .without_effect(
             "only native replication has a second recovery stage: use streaming_replication"),

@@ -14,11 +14,11 @@ constexpr parameter logs_rows[] = {
     row<&settings::log_backend_messages>(
         "log_backend_messages", "none",
         "Whether backend protocol messages are logged, and whether repeats are collapsed.")
-        .in_session()
+        .in_session(rights::raised_by_users)
         .from("4.6"),
     row<&settings::log_client_messages>("log_client_messages", "off",
                                         "Logs the protocol messages received from clients.")
-        .in_session(),
+        .in_session(rights::raised_by_users),
     row<&settings::log_connections>("log_connections", "off",
                                     "Writes a log line for each client connection accepted.")
         .at_reload(),
@@ -35,7 +35,7 @@ constexpr parameter logs_rows[] = {
         .at_reload(),
     row<&settings::log_error_verbosity>("log_error_verbosity", "default",
                                         "Amount of detail per log message.")
-        .in_session(),
+        .in_session(rights::raised_by_users),
     row<&settings::log_file_mode>("log_file_mode", "0600",
                                   "Mode bits of log collector files; write it with a leading 0 for "
                                   "octal (SHOW prints decimal).")
@@ -55,14 +55,14 @@ constexpr parameter logs_rows[] = {
     row<&settings::log_min_messages>(
         "log_min_messages", "warning",
         "Lowest message level written to the server log (LOG sorts between ERROR and FATAL).")
-        .in_session(),
+        .in_session(rights::set_by_administrators),
     row<&settings::log_pcp_processes>("log_pcp_processes", "off",
                                       "Logs the start and end of each PCP connection.")
         .at_reload()
         .from("4.5"),
     row<&settings::log_per_node_statement>(
         "log_per_node_statement", "off", "Logs each statement once per backend that it is sent to.")
-        .in_session(),
+        .in_session(rights::raised_by_users),
     row<&settings::log_rotation_age>(
         "log_rotation_age", "1d", "Age at which the log collector starts a new file; 0 disables.")
         .at_reload(),
@@ -75,7 +75,7 @@ constexpr parameter logs_rows[] = {
     row<&settings::log_statement>("log_statement", "off",
                                   "Logs every SQL statement received; statements longer than "
                                   "analyze_bytes_max are truncated.")
-        .in_session(),
+        .in_session(rights::raised_by_users),
     row<&settings::log_truncate_on_rotation>("log_truncate_on_rotation", "off",
                                              "On time-based rotation, overwrites an existing log "
                                              "file of the same name instead of appending.")
@@ -101,10 +101,9 @@ constexpr parameter logs_rows[] = {
     row<&settings::log_min_duration_statement>(
         "log_min_duration_statement", "-1",
         "Logs each completed statement that took at least this long, including the wait for a "
-        "server connection. 0 logs all statements; -1 disables. Only superusers and admin_users "
-        "may change it in a session.")
+        "server connection. 0 logs all statements; -1 disables.")
         .range(-1, int_max)
-        .in_session()
+        .in_session(rights::set_by_administrators)
         .ours(),
 };
 

@@ -50,6 +50,7 @@ constexpr parameter managed_servers_rows[] = {
         .ours(),
     row<&settings::backend_discovery_query>("backend_discovery_query", "",
                                             "Query that returns a row for each standby.")
+        .command()
         .at_reload()
         .ours(),
     row<&settings::backend_discovery_period>("backend_discovery_period", "5s",

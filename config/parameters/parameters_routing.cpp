@@ -262,6 +262,7 @@ constexpr parameter streaming_replication_check_rows[] = {
         "replication_delay_source_cmd", "",
         "Shell command that prints the replication lag in milliseconds (one value per standby "
         "passed as host:port), used instead of the built-in queries.")
+        .command()
         .at_reload()
         .from("master"),
     row<&settings::replication_delay_source_timeout>("replication_delay_source_timeout", "10",

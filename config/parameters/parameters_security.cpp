@@ -50,6 +50,7 @@ constexpr parameter authentication_rows[] = {
         "auth_query", "",
         "Query that returns the name and stored password (pg_authid.rolpassword) of the user $1, "
         "for users that are not in pool_passwd. If empty, only pool_passwd is used.")
+        .command()
         .at_reload()
         .ours(),
     row<&settings::auth_user>("auth_user", "",
@@ -115,6 +116,7 @@ constexpr parameter authentication_rows[] = {
         "Command that updates certificates and password files. It runs before each reload, and "
         "before each check for changes, for up to 30 seconds, but not at startup. If it fails, a "
         "reload is rejected, and a check reads the files as they are.")
+        .command()
         .at_reload()
         .ours(),
 };

@@ -49,7 +49,8 @@ constexpr parameter watchdog_rows[] = {
     row<&settings::arping_cmd>("arping_cmd",
                                "/usr/bin/sudo /usr/sbin/arping -U $_IP_$ -w 1 -I eth0",
                                "Command that announces the virtual IP after it is brought up; "
-                               "$_IP_$ is replaced, no shell is used."),
+                               "$_IP_$ is replaced, no shell is used.")
+        .command(),
     row<&settings::arping_path>("arping_path", "/usr/sbin",
                                 "Directory prefixed to arping_cmd unless it starts with a slash."),
     row<&settings::clear_memqcache_on_escalation>(
@@ -79,17 +80,20 @@ constexpr parameter watchdog_rows[] = {
         "Directory prefixed to if_up_cmd and if_down_cmd unless they start with a slash."),
     row<&settings::if_down_cmd>("if_down_cmd", "/usr/bin/sudo /sbin/ip addr del $_IP_$/24 dev eth0",
                                 "Command that takes the virtual IP down; $_IP_$ is replaced, "
-                                "arguments are split on spaces and no shell is used."),
+                                "arguments are split on spaces and no shell is used.")
+        .command(),
     row<&settings::if_up_cmd>("if_up_cmd",
                               "/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev eth0 label eth0:0",
                               "Command that brings the virtual IP up; $_IP_$ is replaced, "
-                              "arguments are split on spaces and no shell is used."),
+                              "arguments are split on spaces and no shell is used.")
+        .command(),
     row<&settings::ping_path>(
         "ping_path", "/bin",
         "Directory that holds the ping program used to verify the virtual IP."),
     row<&settings::trusted_server_command>("trusted_server_command", "ping -q -c3 %h",
                                            "Shell command testing one trusted server; %h is the "
                                            "host, %% a percent sign, any other escape is dropped.")
+        .command()
         .at_reload()
         .from("4.4"),
     row<&settings::trusted_servers>("trusted_servers", "",
@@ -107,11 +111,13 @@ constexpr parameter watchdog_rows[] = {
         "wd_de_escalation_command", "",
         "Shell command (no placeholders) run when this node gives up leadership, after the "
         "virtual IP is released.")
+        .command()
         .at_reload(),
     row<&settings::wd_escalation_command>(
         "wd_escalation_command", "",
         "Shell command (no placeholders) run when this node becomes watchdog leader, before the "
         "virtual IP is brought up.")
+        .command()
         .at_reload(),
     row<&settings::wd_heartbeat_deadtime>("wd_heartbeat_deadtime", "30s",
                                           "Time without a leader heartbeat before an election. The "
@@ -163,7 +169,8 @@ constexpr parameter watchdog_rows[] = {
         .password(),
     row<&settings::wd_lifecheck_query>(
         "wd_lifecheck_query", "SELECT 1",
-        "Query sent to the other watchdog nodes when wd_lifecheck_method is query."),
+        "Query sent to the other watchdog nodes when wd_lifecheck_method is query.")
+        .command(),
     row<&settings::wd_lifecheck_user>("wd_lifecheck_user", "",
                                       "User name for the query-mode life check.")
         .at_reload(),

@@ -102,7 +102,9 @@ struct row_builder : parameter {
         return *this;
     }
     constexpr self& in_session() { return (context = config::context::session, *this); }
-    constexpr self& password() { return (is_password = true, *this); }
+    constexpr self& password() { return (rights = config::rights::password, *this); }
+    constexpr self& command() { return (rights = config::rights::seen_by_administrators, *this); }
+    constexpr self& in_session(config::rights who) { return (rights = who, in_session()); }
     constexpr self& octal() { return (is_octal = true, *this); }
     constexpr self& pairs() { return (is_pair_list = true, *this); }
     constexpr self& pairs_with(std::span<const word> right)

@@ -5,13 +5,19 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
+#include <utility>
 
 namespace pgtorii::config {
 
+bool session_changes::entry::is_allowed(const settings& configured) const
+{
+    return asker == privilege::administrator || row->rights == rights::open ||
+           (row->rights == rights::raised_by_users && wanted >= row->get(configured, 0));
+}
+
 std::optional<change_error> session_changes::change(std::string_view name,
                                                     std::optional<std::string_view> value,
-                                                    const settings& configured)
+                                                    const settings& configured, privilege asker)
 {
     const auto found = find_named(name);
     if (found.row == nullptr || !found.failure.message.empty()) {
@@ -33,12 +39,13 @@ std::optional<change_error> session_changes::change(std::string_view name,
     auto tried = configured;
     if (auto failure = assign(tried, row, 0, name, *value))
         return change_error{change_failure::bad_value, std::move(*failure)};
-    const auto present = std::ranges::find_if(changes_, of_row);
-    if (present == changes_.end()) {
-        changes_.push_back({&row, row.get(tried, 0)});
-    } else {
-        present->wanted = row.get(tried, 0);
+    entry changed{&row, row.get(tried, 0), asker};
+    if (!changed.is_allowed(configured)) {
+        return change_error{change_failure::denied,
+                            {fmt::format("permission denied to set parameter \"{}\"", name), {}}};
     }
+    std::erase_if(changes_, of_row);
+    changes_.push_back(std::move(changed));
     return std::nullopt;
 }
 
@@ -46,6 +53,7 @@ settings session_changes::over(const settings& configured) const
 {
     auto values = configured;
     for (const auto& each : changes_) {
+        if (!each.is_allowed(configured)) continue;
         const auto failure = each.row->set(values, 0, *each.row, each.wanted);
         always_assert(!failure);  // it was taken before, and the check knows nothing but the value
     }

@@ -15,6 +15,7 @@ enum class change_failure : std::uint8_t {
     unknown_name,
     not_in_session,  // the parameter is one of the whole process
     bad_value,
+    denied,
 };
 
 struct change_error {
@@ -32,19 +33,24 @@ public:
     /// when it gives an error.
     [[nodiscard]] std::optional<change_error> change(std::string_view name,
                                                      std::optional<std::string_view> value,
-                                                     const settings& configured);
+                                                     const settings& configured,
+                                                     privilege asker = privilege::user);
 
     /// PGPOOL RESET ALL.
     void clear() { changes_.clear(); }
     bool empty() const { return changes_.empty(); }
 
-    /// The session's settings: `configured` with the changes.
+    /// The session's settings: `configured` with the changes. A change that its asker could not
+    /// make now has no effect, so that a reload which turns logging on applies to every user.
     settings over(const settings& configured) const;
 
 private:
     struct entry {
         const parameter* row;
         value wanted;
+        privilege asker;
+
+        bool is_allowed(const settings& configured) const;
     };
     std::vector<entry> changes_;  // one for each row at most
 };

@@ -155,7 +155,8 @@ TEST_CASE("Every parameter of Pgpool-II has its row, and every row is as Pgpool-
         // These two Pgpool-II shows to everybody who can log in.
         const bool is_shown_there =
             row->name == "wd_authkey" || row->name == "ssl_passphrase_command";
-        CHECK((row->is_password && !is_shown_there) == (fact.at("default") == "'*****'"));
+        CHECK((row->rights == rights::password && !is_shown_there) ==
+              (fact.at("default") == "'*****'"));
         CHECK(row->since == (fact.at("since") == "<=4.3" ? "4.3" : fact.at("since")));
         // A string with a separator is a list of ours, and socket_dir has its successor's kind.
         const auto& separator = fact.at("list_separator");

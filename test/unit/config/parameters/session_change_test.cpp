@@ -14,7 +14,7 @@ TEST_CASE("PGPOOL SET changes what a session may change, and RESET undoes it")
     const auto configured = load_text("f", "client_idle_limit = 100").values;
     session_changes changes;
     const auto set = [&](const char* name, std::optional<std::string_view> value) {
-        const auto failure = changes.change(name, value, configured);
+        const auto failure = changes.change(name, value, configured, privilege::administrator);
         return failure ? failure->told.message : "";
     };
     const auto now = [&] { return changes.over(configured); };
@@ -79,6 +79,30 @@ TEST_CASE("A reload leaves the session what it has set, and brings the rest")
     CHECK(now.allow_sql_comments);
     CHECK_FALSE(changes.change("log_statement", std::nullopt, reloaded));
     CHECK_FALSE(changes.over(reloaded).log_statement);
+}
+
+TEST_CASE("A user can make a session log more than is configured, but not less")
+{
+    const auto loud = load_text("f", "log_statement = on\nlog_per_node_statement = on\n"
+                                     "log_client_messages = on\nlog_backend_messages = verbose\n"
+                                     "log_error_verbosity = verbose\nlog_min_messages = debug5\n"
+                                     "log_min_duration_statement = 0\n")
+                          .values;
+    const settings quiet;
+    for_each_parameter([&](const section&, const parameter& row) {
+        if (row.context != context::session || !row.name.starts_with("log_")) return;
+        CAPTURE(row.name);
+        session_changes changes;
+        const auto failure = changes.change(row.name, row.default_text, loud);
+        REQUIRE(failure);
+        CHECK(failure->what == change_failure::denied);
+        const bool may_raise = row.rights == rights::raised_by_users;
+        CHECK(!changes.change(row.name, to_text(row, row.get(loud, 0)), quiet) == may_raise);
+        CHECK(!changes.change(row.name, row.default_text, quiet) == may_raise);
+        CHECK(row.get(changes.over(loud), 0) == row.get(loud, 0));
+        CHECK_FALSE(changes.change(row.name, row.default_text, loud, privilege::administrator));
+        CHECK(row.get(changes.over(loud), 0) == row.get(quiet, 0));
+    });
 }
 
 TEST_CASE("Thirteen parameters may be set in a session")

@@ -161,3 +161,12 @@ TEST_CASE("Errors of SHOW have Pgpool-II's texts")
     CHECK(error("backend_portx").message == "invalid index value for parameter \"backend_portx\" ");
     CHECK(error("backend_portx").detail == "index part contains the invalid non digit character");
 }
+
+TEST_CASE("Every command is hidden from users")
+{
+    for_each_parameter([](const section&, const parameter& row) {
+        if (!row.name.ends_with("_command") && !row.name.ends_with("_cmd")) return;
+        CAPTURE(row.name);
+        CHECK(is_hidden(row, "ipmitool -P s3cret", privilege::user));
+    });
+}
