@@ -60,31 +60,56 @@ bool uses_earlier_portal(const unit_at_work& work)
     return first != items.end() && first->type != 'B' && first->statement;
 }
 
+bool is_above_read_committed(routing::isolation level)
+{
+    return level != routing::isolation::unspecified && level != routing::isolation::read_committed;
+}
+
+/// Returns true if the transaction may keep the snapshot of its first query.
+bool may_keep_snapshot(const session_record& record, const server_link& link)
+{
+    const auto level = record.tracker.traits().transaction_isolation;
+    return level == routing::isolation::unspecified ? !link.defaults_to_read_committed
+                                                    : is_above_read_committed(level);
+}
+
 /// Returns true if set_config() would pin the transaction to a connection that has custom settings
 /// of other sessions. A computed call pins it, and so does any call that the catalog cannot prove
-/// to be the built-in function.
+/// to be the built-in function, or whose query takes the snapshot of the transaction.
 bool would_pin_to_foreign_settings(inspection_access session, const server_link& link)
 {
     const auto& work = session.work();
-    const bool lacks_catalog = !session.client().catalog().is_relied_on() &&
-                               is_in_transaction(session.transaction(), work);
+    const bool has_begun = is_in_transaction(session.transaction(), work);
+    const bool lacks_catalog = has_begun && !session.client().catalog().is_relied_on();
+    bool keeps_snapshot = may_keep_snapshot(session.record(), link);
+    bool has_query = false;
+    const auto add_snapshot = [&](const routing::query_facts_ptr& text) {
+        if (!text) return;
+        for (const auto& each : text->statements) {
+            keeps_snapshot |= is_above_read_committed(each.begin_isolation);
+            has_query |= each.kind == routing::statement_kind::select;
+        }
+    };
     const auto identity = session.client().identity();
     auto names = session.record().custom_names;
     bool pins = false;
     const auto add = [&](const routing::query_facts_ptr& text) {
         if (!text) return;
+        add_snapshot(text);
         pins |= (lacks_catalog && routing::needs_catalog(*text)) ||
                 std::ranges::any_of(text->statements, &routing::statement_facts::calls_set_config);
         for (const auto& each : text->statements) names.add(each, identity);
     };
     if (work.items.empty()) add(work.facts);
     for (const auto& item : work.items) {
+        if (item.statement && item.type == 'P') add_snapshot(item.statement->facts);
         if (!item.statement || (item.type != 'B' && item.type != 'E')) continue;
         add(item.bound_statement()->facts);
         names.add(std::span<const routing::assignment>{item.bound_statement()->bound_assignments},
                   identity);
         for (const auto& each : item.bound_statement()->bound_names) names.add(each, identity);
     }
+    pins |= has_begun && keeps_snapshot && has_query;
     return pins && !link.custom_names.is_subset_of(names);
 }
 

@@ -269,6 +269,26 @@ def test_an_open_transaction_sees_no_custom_setting_of_another_session(cluster):
                 assert other.one("SHOW work_mem") == "4MB"
 
 
+def test_a_transaction_keeps_the_snapshot_of_set_config_despite_a_foreign_custom_setting(cluster):
+    call = "SELECT set_config('search_path', 'public', false)"
+    begin = "BEGIN ISOLATION LEVEL REPEATABLE READ"
+    cluster.run("CREATE TABLE growing (a int); GRANT SELECT ON growing TO public; CREATE ROLE strict LOGIN;"
+                "ALTER ROLE strict SET default_transaction_isolation = serializable")
+    starts = (("app", (begin, call)), ("app", (f"{begin}; {call}",)), ("strict", ("BEGIN", call)))
+    for mode, (user, start) in itertools.product(MODES, starts):
+        with Gate(cluster, **mode, weights=(1, 0)) as gate:
+            with gate.session(user=user) as first:
+                first.run(call)  # fills the catalog cache
+                first.run("SET shop.tenant = '1'")
+            with gate.session(user=user) as other:
+                for each in start:
+                    other.run(each)
+                cluster.run("INSERT INTO growing VALUES (1)")
+                assert other.one(READ_TENANT) is None
+                assert other.one("SELECT count(*) FROM growing") == 0, (mode, start)
+        cluster.run("DELETE FROM growing")
+
+
 def test_portals_do_not_keep_a_connection_that_has_a_foreign_custom_setting(cluster):
     """Covers the statement's own portal, and an earlier portal that the statement closes."""
     tenant = wire.parse(READ_TENANT) + wire.bind() + wire.execute() + wire.SYNC
