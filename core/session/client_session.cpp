@@ -114,7 +114,7 @@ task<> client_session::leave()
         // rest of a CopyData message. It would take the next client's request for that.
         if (!session_.client.is_ending && !has_queued(*session_.work) &&
             session_.stream.streaming_bytes() == 0)
-            release_idle_connections(session_);
+            co_await release_after_internal_replies(session_);
         co_await reset_and_release_connections(session_);
     } catch (const std::exception&) {
         is_clean = false;

@@ -117,7 +117,9 @@ task<bool> reset(replay_access session, server_link& link)
     auto statements = client.settings->reset_query_list.items;
     // Shared connections rely on their recorded state, so they must be clean whatever
     // reset_query_list contains.
-    if (session.lease().shares_connections()) statements.emplace_back("DISCARD ALL");
+    if (session.lease().shares_connections() &&
+        (statements.empty() || statements.back() != "DISCARD ALL"))
+        statements.emplace_back("DISCARD ALL");
     bool is_clean = true;
     for (const auto& statement : statements) {
         const bool is_abort = statement == "ABORT" || statement == "abort";
@@ -213,6 +215,17 @@ void release_idle_connections(connection_access session)
         link->transaction_settings = 0;
     }
     lease.release_connections();
+}
+
+task<> release_after_internal_replies(connection_access session)
+{
+    for (std::size_t i = 0; may_share(session) && i < session.lease().links.size(); ++i) {
+        auto& link = *session.lease().links[i];
+        if (link.ledger.is_idle() || link.ledger.owes_client_results()) continue;
+        const scoped_timeout timeout{session.client(), reset_timeout};
+        co_await drain(session, link);
+    }
+    release_idle_connections(session);
 }
 
 task<> reset_and_release_connections(connection_access session)

@@ -18,6 +18,9 @@ bool must_close_connection(inspection_access session, const server_link& link);
 bool has_connection_to_close(inspection_access session);
 /// Releases the connections of an idle session to other sessions.
 void release_idle_connections(connection_access session);
+/// The same for a client that has left, once internal queries such as a standby's ROLLBACK have
+/// been answered. That spares its connections the reset.
+runtime::task<> release_after_internal_replies(connection_access session);
 /// Resets each connection and returns it to the pool, or else closes it. Runs at the session's end.
 runtime::task<> reset_and_release_connections(connection_access session);
 
