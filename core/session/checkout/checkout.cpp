@@ -64,8 +64,12 @@ task<request_outcome> hold_request(connection_access session, unit& request)
     }
     if (session.transaction().is_displaced() && !co_await move_before_request(session, request))
         co_return unless_session_ended(session, request_outcome::refused);
-    if (!session.transaction().is_lost() || co_await replace_lost_transaction(session, request))
+    if (session.transaction().is_lost()) {
+        if (co_await replace_lost_transaction(session, request)) co_return request_outcome::pending;
+    } else if (!session.transaction().has_unreported_loss() ||
+               !refuse_work_after_commit(session, request)) {
         co_return request_outcome::pending;
+    }
     co_return unless_session_ended(session, request_outcome::refused);
 }
 

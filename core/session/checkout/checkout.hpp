@@ -12,7 +12,7 @@ namespace pgtorii::core {
 inline bool must_hold(const transaction& transaction, const lease& lease)
 {
     return (transaction.status() == 'I' && lease.is_blocked_by_pause()) || transaction.is_lost() ||
-           transaction.is_displaced();
+           transaction.is_displaced() || transaction.has_unreported_loss();
 }
 /// Waits for RESUME, and moves or replaces a lost transaction. Runs before the request is routed.
 runtime::task<request_outcome> hold_request(connection_access session, unit& request);

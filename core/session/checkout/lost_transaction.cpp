@@ -29,14 +29,11 @@ constexpr std::string_view failing_statement =
 /// because an error cannot be inserted between the server's replies.
 bool continues_after_commit(const unit_at_work& work)
 {
-    const auto commits = [](const routing::statement_facts& facts) {
-        return ends_transaction(facts) && facts.kind != statement_kind::rollback;
-    };
     if (work.items.empty()) {
         const auto& facts = work.facts;
         return facts && facts->is_multi() && std::ranges::any_of(facts->statements, commits);
     }
-    const auto end = std::ranges::find_if(work.items, [&commits](const request_message& each) {
+    const auto end = std::ranges::find_if(work.items, [](const request_message& each) {
         return each.type == 'E' && each.statement && each.statement->facts &&
                commits(each.statement->facts->first());
     });
@@ -119,6 +116,25 @@ bool answer_without_server(connection_access session, const unit& request)
 }
 
 }  // namespace
+
+bool commits(const routing::statement_facts& statement)
+{
+    return ends_transaction(statement) && statement.kind != statement_kind::rollback;
+}
+
+bool refuse_work_after_commit(connection_access session, unit& request)
+{
+    auto& client = session.client();
+    if (request.type != unit::kind::query) return false;
+    (void)analyze_and_route(session, request);
+    if (!continues_after_commit(session.work())) return false;
+    const auto lost = session.transaction().take_unreported_loss();
+    if (!lost) return false;
+    client.log_received(client.input.bytes().first(request.bytes));
+    client.send_error(take_loss_error(client, *lost));
+    skip_request(session, request);
+    return true;
+}
 
 task<bool> replace_lost_transaction(connection_access session, unit& request)
 {

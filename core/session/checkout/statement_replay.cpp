@@ -4,6 +4,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/earlier_snapshot.hpp"
+#include "core/session/checkout/lost_transaction.hpp"
 #include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -319,6 +320,11 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
         if (names_statements(item)) {
             write_before();
             replay_named(session.home(), session.record(), session.transaction(), link, item);
+        }
+        if (item.type == 'E' && session.transaction().has_unreported_loss() &&
+            commits(facts->first()) && !session.record().tracker.unit_ends_transaction()) {
+            write_before();
+            fail_lost_commit(session.home(), link);
         }
         if (item.type == 'E' && link.node() == session.lease().main_node() &&
             needs_earlier_snapshot(session.record(), session.transaction(), *facts)) {

@@ -95,6 +95,14 @@ void replay_portal(session_home& home, server_link& link, const prepared_stateme
     send_buffered(home, link);
 }
 
+void fail_lost_commit(session_home& home, server_link& link)
+{
+    append_internal_statement(home, link, "ROLLBACK", lost_commit_tag);
+    append_internal_statement(home, link, "pgtorii: the transaction of this COMMIT was lost",
+                              lost_commit_tag);
+    send_buffered(home, link);
+}
+
 void close_server_statement(session_home& home, server_link& link, const std::string& name)
 {
     home.replies.close_statement(name);

@@ -26,6 +26,9 @@ inline constexpr std::uint32_t converted_tag = 0xffff'fffb;
 /// Tags the query that reads the counters of catalog writes before a client's request, for
 /// comparison with their values after it.
 inline constexpr std::uint32_t baseline_tag = 0xffff'fffa;
+/// Tags the statement that fails in place of the COMMIT of a lost transaction. The client receives
+/// the reason for the loss instead of its error.
+inline constexpr std::uint32_t lost_commit_tag = 0xffff'fff9;
 
 /// Sends the messages built in `home.replies` to the server, and clears that buffer.
 void send_buffered(session_home& home, server_link& link);
@@ -46,6 +49,9 @@ void append_internal_parse(session_home& home, server_link& link, std::string_vi
 /// the parameters and formats of a Bind.
 void replay_portal(session_home& home, server_link& link, const prepared_statement& statement,
                    std::string_view arguments);
+/// Rolls a failed transaction back and provokes an error, so that the server skips a COMMIT and the
+/// rest of its extended request.
+void fail_lost_commit(session_home& home, server_link& link);
 /// Closes a prepared statement, as part of an extended request.
 void close_server_statement(session_home& home, server_link& link, const std::string& name);
 /// Sends a Flush, so that the server sends the replies that it has buffered.

@@ -200,7 +200,7 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
         return false;
     }
     const bool is_reported_to_client = reply.tag == replay_tag || reply.tag == mark_tag ||
-                                       reply.tag == baseline_tag ||
+                                       reply.tag == baseline_tag || reply.tag == lost_commit_tag ||
                                        (prepares && reply.tag != internal_tag);
     if (is_internal_reply && !is_reported_to_client) {
         work.own.has_failed = true;
@@ -253,7 +253,11 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
         session.client().catalog().reread();
         ++session.client().catalog().generation;
     }
-    if (code == "25P02" || code == "3B001") {  // the transaction has failed; no such savepoint
+    if (reply.tag == lost_commit_tag) {
+        if (const auto lost = session.transaction().take_end())
+            report_rollback(session.client(), work, *lost);
+    } else if (code == "25P02" ||
+               code == "3B001") {  // the transaction has failed; no such savepoint
         const auto lost = code == "25P02" ? session.transaction().take_unreported_loss()
                                           : session.transaction().report_loss();
         if (lost) report_rollback(session.client(), work, *lost);

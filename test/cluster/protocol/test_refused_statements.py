@@ -122,6 +122,24 @@ def test_a_commit_in_parts_ends_a_refused_transaction(cluster):
         assert (answer.error["C"], answer.status) == ("57014", "I")
 
 
+def test_nothing_runs_behind_the_commit_of_a_refused_transaction(cluster):
+    """The Parse makes pgtorii open a failed transaction on the server, before the client has learned of the loss."""
+    insert = "INSERT INTO kept VALUES (1)"
+    commit = bind() + execute()
+    for end, until, rest, status in ((wire.FLUSH, "1", commit + wire.FLUSH + wire.ask(insert), "I"),
+                                     (SYNC, "Z", commit + wire.ask(insert), "I"),
+                                     (SYNC, "Z", query(f"COMMIT; {insert}"), "E")):
+        with full_pool(cluster, query_wait_timeout=100) as (gate, client, holder):
+            client.send(query("BEGIN"))
+            answer_after_cancel(gate, client)
+            holder.query("COMMIT")
+            client.send(parse("COMMIT"), end).answer(until=until)
+            answer = client.ask(rest)
+            assert (answer.kinds[-2:], answer.error["C"], answer.status) == ("EZ", "57014", status)
+            client.query("ROLLBACK")
+            assert client.query("SELECT count(*) FROM kept").one == "0"
+
+
 def test_a_refused_batch_that_begins_a_transaction_leaves_it_failed(cluster):
     insert = "INSERT INTO kept VALUES (1)"
     batches = (query(f"BEGIN; {insert}"), parse_bind_execute("BEGIN") + wire.ask(insert),
