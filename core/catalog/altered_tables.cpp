@@ -78,6 +78,19 @@ void altered_tables::end(std::string_view table, bool may_have_committed)
     if (schemas->second.empty()) entries_.erase(schemas);
 }
 
+std::vector<std::string> altered_tables::list_since(std::uint64_t since) const
+{
+    std::vector<std::string> tables;
+    const std::lock_guard guard{mutex_};
+    for (const auto& [name, schemas] : entries_) {
+        for (const auto& [schema, each] : schemas) {
+            if (each.open_count == 0 && each.version <= since) continue;
+            tables.emplace_back(schema).append(schema.empty() ? "" : ".").append(name);
+        }
+    }
+    return tables;
+}
+
 bool altered_tables::has_since(std::string_view table, std::uint64_t since) const
 {
     const auto parts = parts_of_name(table);

@@ -55,6 +55,9 @@ public:
     /// Returns true if the table was altered after the version `since`, or is being altered.
     bool has_since(std::string_view table, std::uint64_t since) const;
 
+    /// Returns all such tables.
+    std::vector<std::string> list_since(std::uint64_t since) const;
+
     /// Beyond this many names, the changes that are older than the last half of them are forgotten.
     static constexpr std::size_t name_count_max = 20'000;
 

@@ -239,7 +239,8 @@ class Deviations:
             or (session.may_have_temporary_tables and MAY_BE_TEMPORARY.search(each)) for each in unit.texts[at])
         # So does an unknown statement, and a read that shares the rest of an interrupted request with a command.
         needs_primary |= failed == MISSING or (unit.is_interrupted and any(map(ENDS_WITH_BLOCK.match, unit.executed)))
-        if self._balances_repeatable_read and needs_primary and session.status == "E" and session.was_sent_to_primary:
+        # After its first 40001, every read of the transaction needs the primary.
+        if self._balances_repeatable_read and session.status == "E" and session.was_sent_to_primary:
             return ["ROLLBACK", "BEGIN", _raise(SERIALIZATION_FAILURE)] if at == completed == 0 else None
         if self._balances_repeatable_read and needs_primary and not session.was_sent_to_primary:
             session.was_sent_to_primary = True

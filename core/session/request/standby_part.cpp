@@ -14,6 +14,12 @@ void standby_part::note_read(table_names tables, std::uint64_t version)
     }
 }
 
+void standby_part::note_opaque_read(std::uint64_t version)
+{
+    if (!has_reads()) oldest_read_ = version;
+    if (oldest_opaque_read_ == 0) oldest_opaque_read_ = version;
+}
+
 void standby_part::note_member(const std::string& table, table_names trees)
 {
     for (const auto& tree : trees) members_.emplace(tree, table);
@@ -42,9 +48,9 @@ void standby_part::note_rollback_to_savepoint()
     }
 }
 
-const std::string* standby_part::find_altered(std::optional<table_names> used,
-                                              const altered_tables& altered,
-                                              const altered_tables::change& own) const
+std::optional<std::string> standby_part::find_altered(std::optional<table_names> used,
+                                                      const altered_tables& altered,
+                                                      const altered_tables::change& own) const
 {
     for (const auto& [table, use] : tables_) {
         const auto version = use.read_version;
@@ -55,9 +61,21 @@ const std::string* standby_part::find_altered(std::optional<table_names> used,
         };
         if ((!used || std::ranges::any_of(*used, is_same)) && !own.contains(table) &&
             altered.has_since(table, version))
-            return &table;
+            return table;
     }
-    return nullptr;
+    if (oldest_opaque_read_ == 0 || !altered.has_any_since(oldest_opaque_read_))
+        return std::nullopt;
+    for (auto& table : altered.list_since(oldest_opaque_read_)) {
+        const auto is_same = [&table](const std::string& each) {
+            return may_be_same_table(each, table);
+        };
+        const bool is_locked = std::ranges::any_of(tables_, [&is_same](const auto& each) {
+            return each.second.lock != primary_lock::none && is_same(each.first);
+        });
+        if ((!used || std::ranges::any_of(*used, is_same)) && !is_locked && !own.contains(table))
+            return std::move(table);
+    }
+    return std::nullopt;
 }
 
 }  // namespace pgtorii::core

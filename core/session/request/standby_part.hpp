@@ -27,7 +27,7 @@ public:
     {
         if (!tables_.empty()) tables_.clear();
         if (!members_.empty()) members_.clear();
-        oldest_read_ = 0;
+        oldest_read_ = oldest_opaque_read_ = 0;
         first_query_ = 0;
         has_unfinished_portal_ = awaits_execute_ = has_unfinished_named_ = false;
         idle_limit_.reset();
@@ -35,6 +35,8 @@ public:
 
     /// Records a read that was routed when altered_tables had this version.
     void note_read(table_names tables, std::uint64_t version);
+    /// The same for a read that may have used any table, as dynamic SQL does.
+    void note_opaque_read(std::uint64_t version);
     /// Records that a read has reached a table as a member of one of these partition or inheritance
     /// trees. The catalog no longer shows that after the table has left its tree.
     void note_member(const std::string& table, table_names trees);
@@ -50,10 +52,11 @@ public:
     {
         return has_reads() && altered.has_any_since(oldest_read_);
     }
-    /// Returns one of `used` that another transaction has altered since it was read, or null.
-    /// Nullopt stands for all tables.
-    const std::string* find_altered(std::optional<table_names> used, const altered_tables& altered,
-                                    const altered_tables::change& own) const;
+    /// Returns one of `used` that another transaction has altered since it was read.
+    /// Without `used`, all tables count.
+    std::optional<std::string> find_altered(std::optional<table_names> used,
+                                            const altered_tables& altered,
+                                            const altered_tables::change& own) const;
 
     /// The fingerprint of the query that takes the snapshot of a REPEATABLE READ transaction.
     std::uint64_t first_query() const { return first_query_; }
@@ -90,6 +93,7 @@ private:
     std::map<std::string, table_use, std::less<>> tables_;
     std::set<std::pair<std::string, std::string>> members_;  // tree and table
     std::uint64_t oldest_read_ = 0;
+    std::uint64_t oldest_opaque_read_ = 0;
     std::uint64_t first_query_ = 0;
     std::optional<runtime::deadline> idle_limit_;
     bool has_unfinished_portal_ = false;

@@ -66,20 +66,26 @@ void note_members(analysis_access session, const routing::query_facts_ptr& facts
     }
 }
 
-/// Like tables_used_by(), with the former members of their trees that the transaction has read.
-/// Returns nullopt if the query may use any table, as DO and dynamic SQL do.
-std::optional<std::vector<std::string>> tables_used_again_by(analysis_access session,
-                                                             const routing::query_facts_ptr& facts)
+/// Returns true for DO, dynamic SQL and other code whose tables are not known.
+bool may_use_any_table(analysis_access session, const routing::query_facts_ptr& facts)
 {
-    if (!facts) return std::nullopt;
     const auto query = query_run_by(session, facts);
     const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
     const auto hides_tables = [](const routing::statement_facts& each) {
         return each.effects_unknown || each.runs_texts;
     };
-    if (std::ranges::any_of(query->statements, hides_tables) ||
-        (catalog && !catalog->reads_are_known))
-        return std::nullopt;
+    return std::ranges::any_of(query->statements, hides_tables) ||
+           (catalog && !catalog->reads_are_known);
+}
+
+/// Like tables_used_by(), with the former members of their trees that the transaction has read.
+/// Returns nullopt if the query may use any table.
+std::optional<std::vector<std::string>> tables_used_again_by(analysis_access session,
+                                                             const routing::query_facts_ptr& facts)
+{
+    if (!facts || may_use_any_table(session, facts)) return std::nullopt;
+    const auto query = query_run_by(session, facts);
+    const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
     auto tables = tables_used_by(session, facts);
     if (catalog) session.work().standby.add_members(catalog->trees, tables);
     return tables;
@@ -241,9 +247,10 @@ void note_tables(analysis_access session, const routing::query_facts_ptr& facts,
             work.standby.note_locked(tables_used_by(session, facts), tracker.has_savepoint());
         return;
     }
-    const auto version = work.way.tables_version;
-    work.standby.note_read(tables_used_by(session, facts),
-                           version != 0 ? version : client.catalog().altered_tables.version());
+    const auto version = work.way.tables_version != 0 ? work.way.tables_version
+                                                      : client.catalog().altered_tables.version();
+    work.standby.note_read(tables_used_by(session, facts), version);
+    if (may_use_any_table(session, facts)) work.standby.note_opaque_read(version);
     note_members(session, facts);
 }
 
@@ -267,7 +274,7 @@ std::optional<protocol::pg_error> conflict_of(analysis_access session, const uni
         return conflicts ? std::optional{snapshot_conflict(session.lease())} : std::nullopt;
     }
     for (const auto& each : queries) {
-        const auto* const table =
+        const auto table =
             work.standby.find_altered(tables_used_again_by(session, each),
                                       session.client().catalog().altered_tables, work.altering);
         if (!table) continue;

@@ -79,6 +79,19 @@ def test_code_with_unknown_effects_counts_as_a_use_of_every_table(cluster):
             reader.query("ROLLBACK")
 
 
+def test_a_read_whose_tables_are_not_known_counts_for_every_table(cluster):
+    cluster.run("CREATE OR REPLACE FUNCTION public.counted() RETURNS TABLE (n bigint) STABLE SET search_path = app"
+                " LANGUAGE plpgsql AS $$BEGIN RETURN QUERY SELECT count(*) FROM t; END$$")
+    opaque = "public.counted()"
+    with clients_of(cluster) as (reader, admin):
+        for again, sqlstate in ((opaque, "40001"), ("t", "40001"), ("other", None)):
+            read_on_standby(cluster, reader, admin, opaque)
+            admin.query("TRUNCATE t")
+            error = reader.query(read(again)).error
+            assert (error and error["C"]) == sqlstate, again
+            reader.query("ROLLBACK")
+
+
 def test_every_framing_gets_the_error(cluster):
     update, insert = "UPDATE t SET j = 2", "INSERT INTO other VALUES (1)"
     framings = ([wire.query(update)], [wire.ask(update)], [batch(insert, update)], [wire.query(f"{insert}; {update}")],

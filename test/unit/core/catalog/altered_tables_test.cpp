@@ -80,8 +80,8 @@ TEST_CASE("A transaction conflicts only with later changes of tables that it has
     part.note_read(all, record.version());
 
     CHECK(part.find_altered(names{"s.earlier", "s.locked", "s.own", "s.unread"}, record, own) ==
-          nullptr);
-    const auto* const found = part.find_altered(names{"later"}, record, own);
+          std::nullopt);
+    const auto found = part.find_altered(names{"later"}, record, own);
     REQUIRE(found);
     CHECK(*found == "s.later");
     part.clear();
