@@ -1,6 +1,7 @@
 #include "routing/sql/process_ids.hpp"
 
 #include "routing/sql/lexer.hpp"
+#include "routing/sql/process_columns.hpp"
 
 #include <algorithm>
 #include <array>
@@ -227,8 +228,21 @@ void read_select_list(token_cursor at, process_id_uses& uses)
     std::erase_if(uses.signals, [](const auto& each) { return each.process.text.empty(); });
 }
 
-void read_filters(token_cursor at, std::vector<process_filter>& filters)
+void read_filters(std::string_view sql, token_cursor at, std::vector<process_filter>& filters)
 {
+    // A user's own column holds whichever ID was stored there, and is left alone.
+    std::optional<std::vector<std::size_t>> system_columns;
+    const auto take_system_column = [&](token_cursor& from) {
+        auto ahead = from;
+        if (!ahead.take({"pg_catalog", ".", "pg_stat_activity", ".", "pid"}) &&
+            !ahead.take_pid_column())
+            return false;
+        if (!system_columns) system_columns = find_process_columns(sql);
+        const auto offset = static_cast<std::size_t>(from.next().text.data() - sql.data());
+        if (std::ranges::count(*system_columns, offset) == 0) return false;
+        from = ahead;
+        return true;
+    };
     const auto take_filter = [&](bool excludes) {
         const auto process = take_operand(at);
         if (process) filters.push_back({*process, excludes});
@@ -239,19 +253,21 @@ void read_filters(token_cursor at, std::vector<process_filter>& filters)
         }
     };
     while (!at.is_at_end()) {
-        if (at.take({"pid", "=", "any", "(", "array", "["}) || at.take({"pid", "in", "("})) {
-            take_list(false);
-        } else if (at.take({"pid", "="}) ||
-                   (at.take_any_builtin(process_functions) && at.take({"("}))) {
-            take_filter(false);
-        } else if (at.take({"pid", "<>"}) || at.take({"pid", "!="})) {
-            take_filter(true);
-        } else if (at.take({"pid", "not", "in", "("})) {
-            take_list(true);
+        if (take_system_column(at)) {
+            if (at.take({"=", "any", "(", "array", "["}) || at.take({"in", "("}))
+                take_list(false);
+            else if (at.take({"="}))
+                take_filter(false);
+            else if (at.take({"<>"}) || at.take({"!="}))
+                take_filter(true);
+            else if (at.take({"not", "in", "("}))
+                take_list(true);
+        } else if (at.take_any_builtin(process_functions)) {
+            if (at.take({"("})) take_filter(false);
         } else if (const auto process = at.is("(") ? std::nullopt : take_operand(at)) {
             auto ahead = at;
             if (ahead.take({"="}) &&
-                (ahead.take_pid_column() ||
+                (take_system_column(ahead) ||
                  (ahead.take({"any", "("}) && ahead.take_any_builtin(process_functions))))
                 filters.push_back({*process, false});
         } else {
@@ -294,7 +310,7 @@ process_id_uses find_process_ids(std::string_view sql)
     read_select_list(start, uses);
     uses.may_signal = start.precedes_any(signal_functions);
     if (start.precedes_any(process_views) || start.precedes_any(process_functions))
-        read_filters(start, uses.filters);
+        read_filters(sql, start, uses.filters);
     return uses;
 }
 

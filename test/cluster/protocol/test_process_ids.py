@@ -285,3 +285,19 @@ def test_a_session_that_reads_on_a_standby_is_not_idle(cluster):
             assert rows_or_code(caller.query(f"SELECT pg_terminate_backend(pid) {rows} AND state = 'idle'")) == []
             assert caller.query(f"SELECT pg_cancel_backend(pid) {rows}").one == "t"
             assert rows_or_code(target.answer()) == "57014"
+
+
+def test_a_users_own_column_is_not_rewritten(cluster):
+    cluster.run("CREATE TABLE lease (pid int)")
+    for gate in proxy_per_pool_mode(cluster, backend_pid_source="session"):
+        with gate.wire() as client:
+            client.query("BEGIN; TRUNCATE lease")
+            pid = client.query("SELECT pg_backend_pid()").one
+            client.query(f"INSERT INTO lease VALUES ({pid})")
+            for rest in ("lease l LEFT JOIN pg_stat_activity a USING (pid) WHERE l.pid = {}",
+                         "lease LEFT JOIN pg_stat_activity USING (pid) WHERE pid IN ({})",
+                         "lease WHERE {} = pid AND EXISTS (TABLE pg_locks)",
+                         "lease l, pg_stat_activity a WHERE l.pid = {0} AND a.pid = {0}",
+                         "pg_stat_activity WHERE pid = {0} AND EXISTS (SELECT FROM lease WHERE pid = {0})"):
+                assert client.query("SELECT count(*) FROM " + rest.format(pid)).one == "1", rest
+                assert client.ask(wire.ask("SELECT count(*) FROM " + rest.format("$1"), pid)).one == "1", rest

@@ -46,3 +46,34 @@ TEST_CASE("only integer arguments of EXECUTE are inlined")
     for (const auto* const sql : {"EXECUTE p", "EXECUTE p(1, 2)", "EXECUTE p(1 + 1)"})
         CHECK(inline_arguments(sql, "SELECT $1").empty());
 }
+
+TEST_CASE("only the column pid of a system view is a filter")
+{
+    // In each statement, 7 must be found and 9 must not.
+    for (const auto* const sql : {
+             "SELECT * FROM pg_locks WHERE pid = 7",
+             "SELECT * FROM pg_catalog.pg_stat_activity WHERE pg_stat_activity.pid <> 7",
+             "SELECT * FROM pg_locks l JOIN pg_class c ON c.oid = l.relation WHERE pid IN (7)",
+             "SELECT * FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE 7 = pid",
+             "SELECT * FROM t JOIN pg_locks l ON l.pid = 7 AND t.pid = 9",
+             "SELECT * FROM t LEFT JOIN pg_locks l USING (pid) WHERE pid = 9 OR l.pid = 7",
+             "SELECT * FROM t NATURAL JOIN pg_locks l WHERE pid = 9 OR l.pid = 7",
+             "SELECT * FROM pg_locks WHERE pid = 7 AND EXISTS (SELECT FROM t WHERE pid = 9)",
+             "SELECT * FROM pg_locks a WHERE a.pid = 7 AND EXISTS (SELECT FROM t a WHERE a.pid = "
+             "9)",
+             "SELECT * FROM pg_locks a WHERE EXISTS (SELECT FROM t WHERE a.pid = 7 AND 9 = t.pid)",
+             "SELECT pid = 9 FROM t UNION SELECT pid = 7 FROM pg_locks",
+             "SELECT * FROM (SELECT * FROM pg_locks) s, (TABLE t) u WHERE s.pid = 7 AND u.pid = 9",
+             "SELECT * FROM (SELECT 1 AS pid FROM pg_locks WHERE pid = 7) s WHERE pid = 9",
+             "SELECT * FROM (VALUES (1)) v (pid), pg_locks l WHERE v.pid = 9 AND l.pid = 7",
+             "SELECT * FROM app.pg_locks a, pg_locks b WHERE a.pid = 9 AND b.pid = 7",
+             "WITH w AS (SELECT pid FROM pg_locks) SELECT * FROM w WHERE pid = ANY (ARRAY[7])",
+             "WITH pg_locks AS (TABLE t) SELECT pg_blocking_pids(7) FROM pg_locks WHERE pid = 9",
+             "WITH d AS (DELETE FROM t WHERE pid = 9) SELECT FROM pg_locks WHERE pid = 7",
+         }) {
+        CAPTURE(sql);
+        const auto filters = find_process_ids(sql).filters;
+        REQUIRE(filters.size() == 1);
+        CHECK(filters.front().process.value == 7);
+    }
+}
