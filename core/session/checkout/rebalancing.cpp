@@ -101,6 +101,11 @@ void move_session(connection_access session, int to)
 
 }  // namespace
 
+task<bool> catch_up(client& client, int to, int from)
+{
+    return wait_until_caught_up(client, to, from, first_move_wait);
+}
+
 task<> review_balanced_node(connection_access session)
 {
     auto& client = session.client();

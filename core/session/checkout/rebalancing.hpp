@@ -10,4 +10,8 @@ namespace pgtorii::core {
 /// attempt. Requires that no transaction or request is open.
 runtime::task<> review_balanced_node(connection_access session);
 
+/// Waits briefly until the standby `to` has all that the session may have read on `from`. Returns
+/// false if it has not.
+runtime::task<bool> catch_up(client& client, int to, int from);
+
 }  // namespace pgtorii::core

@@ -1,6 +1,7 @@
 #include "core/session/checkout/slot_search.hpp"
 
 #include "core/base/time_limits.hpp"
+#include "core/session/checkout/rebalancing.hpp"
 #include "core/session/route/balancer.hpp"
 #include "core/session/route/router.hpp"
 
@@ -57,21 +58,29 @@ task<bool> take_unused_slot(routing_access session, unit_route& route, std::vect
 {
     auto& client = session.client();
     const int chosen = route.node;
+    const bool needs_proof = needs_proof_to_overflow(session);
     nodes.insert(nodes.begin(), chosen);
     // Node states may change during each attempt, so check the node again before using it.
     const auto move_to = [&](int node) {
         if (node == chosen) return true;
         if (!may_overflow_to(session, node)) return false;
+        if (needs_proof) use_substitute(session, node);  // the way back needs the same proof
         route.node = session.work().way.read_node = node;
         return true;
     };
+    std::vector<int> current_nodes;
     for (const int node : nodes) {
+        if (needs_proof && node != chosen) {
+            const bool has_caught_up = co_await catch_up(client, node, chosen);
+            if (!has_caught_up) continue;
+        }
+        current_nodes.push_back(node);
         bool has_slot = session.lease().has_pool_slot_for(node);
         if (!has_slot && !session.cluster().links.account_of(*client.pool, node).has_backlog())
             has_slot = co_await session.lease().try_standby_slot(node, {});
         if (has_slot && move_to(node)) co_return true;
     }
-    for (const int node : nodes) {
+    for (const int node : current_nodes) {
         if (!is_at_node_limit(client, node) && move_to(node)) break;
     }
     co_return false;

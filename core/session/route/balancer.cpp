@@ -99,14 +99,6 @@ int choose_least_busy(routing_access session)
                : first;
 }
 
-/// Moves the session to a substitute node until review_balanced_node() moves it back.
-void use_substitute(routing_access session, int node)
-{
-    session.lease().balanced_node = node;
-    session.lease().balance_review.postpone(session.cluster().balance_epoch(),
-                                            session.home().loop.now() + std::chrono::seconds{1});
-}
-
 void choose_new_node(routing_access session)
 {
     const auto& client = session.client();
@@ -238,6 +230,13 @@ bool can_serve_reads(cluster_context& cluster, const lease& lease, int node)
            node != cluster.view->leaving && !lease.avoids(node);
 }
 
+void use_substitute(routing_access session, int node)
+{
+    session.lease().balanced_node = node;
+    session.lease().balance_review.postpone(session.cluster().balance_epoch(),
+                                            session.home().loop.now() + std::chrono::seconds{1});
+}
+
 bool choose_read_node(routing_access session)
 {
     choose_balanced_node(session);
@@ -289,6 +288,11 @@ bool may_overflow_to(routing_access session, int node)
            cluster.has_replayed(node, session.work().way.needed_ticket);
 }
 
+bool needs_proof_to_overflow(routing_access session)
+{
+    return has_fixed_node(*session.client().settings) && !session.causal().is_cluster_wide();
+}
+
 int choose_if_congested(routing_access session, int standby)
 {
     if (!may_change_node(session)) return standby;
@@ -301,9 +305,10 @@ int choose_if_congested(routing_access session, int standby)
     int best = standby;
     double least = running / weight;
     for (const auto& node : view.nodes) {
-        const bool may_serve = node.id == view.primary
-                                   ? node.weight > 0 && !redirect_of(session.client())
-                                   : may_overflow_to(session, node.id);
+        const bool may_serve =
+            node.id == view.primary
+                ? node.weight > 0 && !redirect_of(session.client())
+                : !needs_proof_to_overflow(session) && may_overflow_to(session, node.id);
         if (!may_serve) continue;
         const double load = static_cast<double>(figures.busy_count(node.id) + 1) / node.weight;
         if (load <= least &&

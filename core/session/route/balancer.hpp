@@ -38,6 +38,11 @@ bool waits_for_replay(routing_access session);
 /// Returns true if the routed read may run on this standby when its own standby has no free pool
 /// slot.
 bool may_overflow_to(routing_access session, int node);
+/// Returns true if the session relies on never reading older data than before, which causal reads
+/// promise only for the commits through this pgtorii. It may overflow only with catch_up().
+bool needs_proof_to_overflow(routing_access session);
+/// Moves the session to a substitute node until review_balanced_node() moves it back.
+void use_substitute(routing_access session, int node);
 /// Returns the least busy node for its weight that may serve the read, if `standby` is running half
 /// as many requests as a pool has slots. Otherwise returns `standby`.
 int choose_if_congested(routing_access session, int standby);

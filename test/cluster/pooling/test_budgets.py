@@ -7,6 +7,7 @@ import signal
 import harness
 import wire
 from gate import NEVER, Gate
+from test_pipelines import send_cancel
 from web import ACCESS, Web
 
 SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1, "worker_threads": 2,
@@ -119,6 +120,48 @@ def test_reads_overflow_to_another_standby(cluster):
                 for each in clients * 10:
                     assert each.query(READ).one == str(healthy.port)
             assert all(each.answer().one for each in stuck)
+
+
+def answer_or_cancel(gate, client: wire.Wire, sql: str) -> wire.Answer:
+    client.send(wire.query(sql))
+    if not select.select([client.socket], [], [], 1)[0]:
+        send_cancel(gate.port, client)
+    return client.answer()
+
+
+def test_a_session_overflows_only_to_a_standby_that_has_replayed_as_much(cluster):
+    own, other = cluster.standbys
+    read = "SELECT current_setting('port'), count(*) FROM note WHERE n = 7"
+
+    def client_of_own() -> wire.Wire:
+        return next(each for each in (gate.wire() for _ in range(100)) if each.query(read).rows[0][0] == str(own.port))
+
+    settings = SMALL_POOL | {"read_only_function_list": "held,count,current_setting", "causal_reads": "global"}
+    with Gate(cluster, **settings) as gate:
+        client, stuck = client_of_own(), [client_of_own(), client_of_own()]
+
+        def fill_own() -> None:
+            for each in stuck:
+                each.send(wire.query(READ))
+            harness.wait_until(lambda: stalled_count(own) == 2, "the reads run")
+
+        other.pause_replay()
+        try:
+            cluster.primary.run("INSERT INTO note VALUES (7)")
+            harness.wait_until(lambda: client.query(read).rows == [(str(own.port), "1")], "the row is replayed")
+            with reads_blocked_on(own):
+                fill_own()
+                client.send(wire.query(read))
+                assert client.read().fields()["M"] == "waiting for a server connection"
+            assert client.answer().rows == [(str(own.port), "1")]
+            assert all(each.answer().one for each in stuck)
+        finally:
+            other.run("SELECT pg_wal_replay_resume()")
+        with reads_blocked_on(own):
+            fill_own()
+            # If the proof takes too long, the read waits for its own standby.
+            harness.wait_until(lambda: answer_or_cancel(gate, client, read).rows == [(str(other.port), "1")],
+                               "the read overflows")
 
 
 def test_transactions_find_the_standby_slot_that_is_idle_on_another_worker(cluster):
