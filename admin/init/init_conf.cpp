@@ -85,7 +85,13 @@ public:
         set("max_pool", "1", "all users and databases share them, and one may use them all");
         set("pool_mode", "session",
             "use transaction to share server connections among connected clients");
-        set("backend_pid_source", "session", "pg_backend_pid() returns the ID reported at login");
+        set("prepared_statement_memory_max", "1GB", "ends clients that leak prepared statements");
+        if (setup_.opts.is_multi_host())
+            set("backend_pid_source", "session",
+                "pg_backend_pid() returns the ID reported at login");
+        else
+            set("backend_pid_source", "auto",
+                "pg_backend_pid() returns the server's ID in session pooling");
     }
 
     void set_logins()

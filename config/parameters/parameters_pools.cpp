@@ -172,9 +172,26 @@ constexpr parameter pools_rows[] = {
         "disables it.")
         .at_reload()
         .ours(),
+    row<&settings::request_memory_max>(
+        "request_memory_max", "0",
+        "Memory for the buffered requests of all clients. Above it, long statements wait unread. 0 "
+        "uses a quarter of the memory limit of the container or process, and at most 256MB.")
+        .in(unit::bytes)
+        .range(0, 1099511627776)
+        .at_reload()
+        .ours(),
+    row<&settings::prepared_statement_memory_max>(
+        "prepared_statement_memory_max", "0",
+        "Like prepared_statement_size_max, but counts all memory of a statement, which is about "
+        "2kB for a short one. 0 disables the limit.")
+        .in(unit::bytes)
+        .range(0, 1099511627776)
+        .at_reload()
+        .ours(),
     row<&settings::prepared_statement_size_max>(
         "prepared_statement_size_max", "1GB",
-        "Maximum memory for the prepared statements of all clients. Above it, a client that uses "
+        "Maximum size of the texts of all clients' prepared statements, with 400 bytes added for "
+        "each. Above it, a client that uses "
         "more than 1% of this amount is disconnected when it prepares another statement.")
         .in(unit::bytes)
         .range(1048576, 1099511627776)

@@ -82,8 +82,13 @@ constexpr parameter authentication_rows[] = {
     row<&settings::role_check_period>(
         "role_check_period", "1s",
         "Interval between the checks that end the sessions of locked-out users; 0 disables them. "
-        "They keep a connection to the primary open, as auth_user, so auth_dbname cannot be "
-        "dropped or copied meanwhile.")
+        "They use a connection to the primary, as auth_user.")
+        .at_reload()
+        .ours(),
+    row<&settings::lockout_grace_period>("lockout_grace_period", "0",
+                                         "How long the open transactions of a locked-out user may "
+                                         "continue. Other sessions of the user end at once.")
+        .range(0, 3600)
         .at_reload()
         .ours(),
     row<&settings::clear_text_requires_ssl>(

@@ -455,6 +455,8 @@ struct settings {
     string_list database_connection_limit_list;          ///< "name:count"
     string_list node_connection_limit_list;              ///< "node id:count"
     std::chrono::seconds idle_in_transaction_timeout{};  ///< Zero: no limit.
+    std::int64_t request_memory_max{};                   ///< Bytes; zero: by the memory limit.
+    std::int64_t prepared_statement_memory_max{};        ///< Bytes; zero: no limit.
     std::int64_t prepared_statement_size_max{};          ///< Bytes of all clients' statements.
     std::int64_t message_size_max{};                     ///< Bytes of a client's message.
     std::chrono::seconds server_lifetime{};
@@ -476,6 +478,7 @@ struct settings {
     int auth_query_node{};
     std::chrono::seconds auth_cache_expire{};
     std::chrono::seconds role_check_period{};
+    std::chrono::seconds lockout_grace_period{};
     std::chrono::milliseconds auth_delay{};
     bool clear_text_requires_ssl{};
     int login_count_max{};

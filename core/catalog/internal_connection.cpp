@@ -86,6 +86,7 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
     always_assert(!link_);
     auto& links = home_.links;
     pool_ = std::move(target);
+    if (auto successor = links.successor_of(*pool_)) pool_ = std::move(successor);
     if (!must_be_new) home_.idle.release_until_parked(*pool_, node);
     slot_ = links.take_look_up_turn(*pool_, home_.loop.index());
     outcome failure = error{error::kind::busy, "A connection limit is reached."};

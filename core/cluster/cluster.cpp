@@ -69,9 +69,8 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
       users_(process_.control, settings_,
              [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); }),
       roles_(process_.control, pool_, settings_,
-             [this](const pool_set& pools, clock::time_point at) {
-                 on_each_context(
-                     [pools, at](cluster_context& each) { each.end_sessions_of(pools, at); });
+             [this](const std::vector<lockout_order>& orders) {
+                 on_each_context([orders](cluster_context& each) { each.lock_out(orders); });
              }),
       cache_(query_cache::make(*settings_, process_.services.worker_count,
                                [this] { return causal_.request(); }))
@@ -106,6 +105,12 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
                                                [this](int node) { return attach(node); });
     causal_watch_ = std::make_unique<ha::causal_watch>(control, settings_, causal_, [this] {
         on_each_context([](cluster_context& context) { context.on_causal_sample(); });
+    });
+    monitor_->on_locked_database([this](int node, const std::string& database) {
+        roles_.leave(database);
+        users_.leave(database);
+        discovery_->leave(database);
+        causal_watch_->leave(node, database);
     });
     if (cache_ && settings_->memqcache_method == config::cache_store::memcached)
         cache_->shared = std::make_unique<shared_results>(control, *settings_);

@@ -28,7 +28,7 @@ enum class residue : std::uint8_t {
     pinning_state,
     names_by_code,      ///< User code may have defined custom settings.
     names_by_triggers,  ///< Triggers unknown to the catalog cache may have defined some.
-    hidden_settings,    ///< Custom settings whose names a state check cannot guess.
+    hidden_settings,    ///< User code may have changed settings, whatever its analysis says.
     foreign_settings,   ///< The hidden_settings of an earlier client. They need RESET ALL.
     private_plans,      ///< Plans with constants that depend on the session's settings.
     foreign_plans,      ///< The private_plans of an earlier client. They need DISCARD PLANS.

@@ -29,7 +29,13 @@ link_opener::link_opener(link_home& home, server_link& link,
 
 link_opener::step link_opener::go_on()
 {
-    if (!attempts_ && link_.home()->family) begin_attempts();
+    if (!std::exchange(has_begun_, true) && link_.home()->family) {
+        begin_attempts();
+        // The pool's own password has been rejected before, so it comes second.
+        if (const auto own = secrets_.current;
+            link_.home()->login.is_retired() && use_newest_password())
+            secrets_.previous = own;
+    }
     for (;;) {
         if (is_closing_ && !close_for_next_attempt()) return step::waits;
         const auto reached = advance_attempt();
@@ -39,6 +45,7 @@ link_opener::step link_opener::go_on()
     }
     if (outcome_.rejects_user() && link_.node() == home_.view->primary)
         home_.links.retire(*link_.home());
+    note_password();
     if (outcome_.what != opening::outcome::ready) return step::over;
     update_pool_after_login();
     if (attempts_) note_settings();
@@ -49,7 +56,9 @@ link_opener::step link_opener::advance_attempt()
 {
     if (command_) return advance_with_command();
     auto reached = login_ ? advance_login() : advance_connect();
-    if (reached == step::over && retry_with_previous_password()) reached = advance_connect();
+    while (reached == step::over &&
+           (retry_with_previous_password() || retry_with_newest_password()))
+        reached = advance_connect();
     return reached;
 }
 

@@ -60,6 +60,9 @@ private:
     void reconnect();
     bool is_password_rejected() const;
     bool retry_with_previous_password();
+    bool use_newest_password();
+    bool retry_with_newest_password();
+    void note_password();
     void use_password_command(const ha::node_view& node);
     step advance_with_command();
     step give_up_on_command(const std::string& failure);
@@ -88,6 +91,8 @@ private:
     opening outcome_;
     std::optional<login_attempts> attempts_;
     bool is_for_new_session_ = false;
+    credential_ptr newest_password_;  // once it has been tried in place of the pool's own
+    bool has_begun_ = false;
     bool is_closing_ = false;  // the connection is being closed before the next attempt
 };
 

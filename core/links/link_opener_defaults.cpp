@@ -20,6 +20,8 @@ void link_opener::begin_attempts()
     const bool is_repeatable = !relays_challenges_ || of->credential;
     if (is_for_new_session_ && is_repeatable && link_.node() != home_.view->primary)
         options.latest = links.current_defaults(*of);
+    // The defaults of a standby that lags may be the old ones.
+    options.accepts_new_values = !is_for_new_session_ && link_.node() == home_.view->primary;
     attempts_.emplace(std::move(options), clock::now());
 }
 
@@ -58,8 +60,10 @@ bool link_opener::evaluate_login()
             .hint = "Reconnect to get the current ones."};
     } else if (is_for_new_session_) {
         home_.links.move_to_sibling(link_, attempts_->wanted());
+    } else if (attempts_->wanted()->id() != link_.home()->defaults_id) {
+        home_.links.move_to_successor(link_, attempts_->wanted());
     }
-    if (is_primary) link_pool::note_restoration(*link_.home(), verdict != impossible);
+    if (is_primary) link_pool::note_growth(*link_.home(), verdict != impossible);
     return true;
 }
 

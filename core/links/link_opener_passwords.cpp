@@ -1,4 +1,5 @@
-// Repeats a login with another password, from pool_passwd or from server_password_command.
+// Repeats a login with another password: from pool_passwd, from a later client of the same role,
+// or from server_password_command.
 
 #include "core/links/link_opener.hpp"
 
@@ -40,14 +41,56 @@ bool link_opener::is_password_rejected() const
 bool link_opener::retry_with_previous_password()
 {
     if (!secrets_.previous || !is_password_rejected()) return false;
-    runtime::log::write(
-        config::message_level::log, {.process_kind = "CHILD"},
-        {.message = fmt::format("server {} rejected the new password of user \"{}\" in pool_passwd",
-                                link_.node(), user_),
-         .detail = "Trying the previous password."});
+    if (!newest_password_) {
+        runtime::log::write(
+            config::message_level::log, {.process_kind = "CHILD"},
+            {.message =
+                 fmt::format("server {} rejected the new password of user \"{}\" in pool_passwd",
+                             link_.node(), user_),
+             .detail = "Trying the previous password."});
+    }
     secrets_.current = std::exchange(secrets_.previous, nullptr);
     reconnect();
     return true;
+}
+
+/// As in PostgreSQL, a session outlives the password with which it began. Returns false if no other
+/// password of its role is known.
+bool link_opener::use_newest_password()
+{
+    if (is_for_new_session_ || command_ || !secrets_.current || !link_.home()->family) return false;
+    auto newest = home_.links.newest_password(*link_.home());
+    const auto equals = [&newest](const credential_ptr& other) {
+        return other && other->fingerprint() == newest->fingerprint();
+    };
+    if (!newest || equals(secrets_.current) || equals(newest_password_)) return false;
+    secrets_.current = newest_password_ = std::move(newest);
+    return true;
+}
+
+bool link_opener::retry_with_newest_password()
+{
+    // The new password may be of another kind, such as SCRAM instead of MD5.
+    const bool is_unfit = outcome_.what == opening::outcome::challenged;
+    if ((!is_password_rejected() && !is_unfit) || !use_newest_password()) return false;
+    reconnect();
+    return true;
+}
+
+/// Records in the pool how the login has ended.
+void link_opener::note_password()
+{
+    const auto& of = link_.home();
+    const bool is_own = !newest_password_ || secrets_.current != newest_password_;
+    const bool is_proven = outcome_.is_proven;
+    outcome_.is_proven &= is_own;  // nothing is proven about the password of the pool's clients
+    if (!of->family || command_ || !secrets_.current || link_.node() != home_.view->primary) return;
+    if (outcome_.is_wrong_password() && !is_for_new_session_) link_pool::note_growth(*of, false);
+    if (outcome_.what != opening::outcome::ready || !is_proven) return;
+    if (is_own)
+        home_.links.note_password(link_, secrets_.current);
+    else
+        home_.links.retire(*of);
 }
 
 void link_opener::use_password_command(const ha::node_view& node)

@@ -31,6 +31,8 @@ struct opening {
     bool is_proven = false;          ///< Of `ready`: the server has asked for the secret.
     std::optional<challenge> asked;  ///< Of `challenged`: what for; nothing: for what nobody has.
 
+    bool is_wrong_password() const { return what == outcome::refused && error.sqlstate == "28P01"; }
+
     /// Returns true if the user, password, database or startup parameters are the cause, so that
     /// another attempt would fail too.
     bool rejects_user() const

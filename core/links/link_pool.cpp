@@ -229,6 +229,29 @@ void link_pool::retire(const core::credential& gone, std::string_view user)
     }
 }
 
+void link_pool::note_password(const server_link& link, const credential_ptr& accepted)
+{
+    const auto& of = *link.home();
+    const std::lock_guard guard{mutex_};
+    auto& known = passwords_[of.user];
+    if (link.connected_at < known.at) return;
+    const bool is_new = known.secret && known.secret->fingerprint() != accepted->fingerprint();
+    known = {accepted, of.role_oid, link.connected_at};
+    if (!is_new) return;
+    for (auto& [name, each] : pools_) {
+        if (each->user == of.user) each->cannot_grow_ = false;
+    }
+}
+
+credential_ptr link_pool::newest_password(const pool& of) const
+{
+    const std::lock_guard guard{mutex_};
+    const auto known = passwords_.find(of.user);
+    const bool is_same_role =
+        known != passwords_.end() && of.role_oid != 0 && known->second.role == of.role_oid;
+    return is_same_role ? known->second.secret : nullptr;
+}
+
 bool link_pool::is_in_service(const std::weak_ptr<pool>& which, clock::time_point since) const
 {
     const auto of = which.lock();
@@ -277,6 +300,9 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
                                (kept_here == 0 || !present.lets_in) && !holds_family;
         each = is_unused ? pools_.erase(each) : std::next(each);
     }
+    std::set<std::string_view> users;
+    for (const auto& [name, each] : pools_) users.insert(each->user);
+    std::erase_if(passwords_, [&users](const auto& each) { return !users.contains(each.first); });
     budget_.expire_spares(now);
     evict_surplus(expired);
     budget_.forget_unused_pools();

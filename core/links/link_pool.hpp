@@ -50,6 +50,7 @@ struct pool_family {
     login_defaults_ptr current;  ///< What the primary gives to new sessions.
     std::uint64_t current_id = 0;
     clock::time_point current_at = clock::time_point::min();  ///< When that login began.
+    std::string role_name;  ///< As a server has reported it. Empty until a client has logged in.
 };
 
 /// The constant part of a pool, which is the same in its whole family.
@@ -87,7 +88,7 @@ struct pool : pool_origin {
     std::atomic<std::uint32_t> role_oid{0};     ///< Any thread.
     /// Returns true if new sessions join another pool of the family.
     bool is_superseded() const { return family && family->current_id != defaults_id; }
-    /// The primary could not give these defaults to the last new connection. Any thread.
+    /// See link_pool::note_growth(). Any thread.
     bool cannot_grow() const { return cannot_grow_; }
     /// The server_link::cache_version of its last login at the primary. Any thread.
     std::atomic<std::uint64_t> cache_version{0};
@@ -110,6 +111,8 @@ struct pool : pool_origin {
 
 private:
     friend class link_pool;
+    login_defaults_ptr successor_;
+    std::uint64_t successor_for_ = 0;  // valid while this is pool_family::current_id
     std::atomic<bool> cannot_grow_{false};
     std::atomic<bool> has_new_configuration_{false};
 };
@@ -234,10 +237,18 @@ public:
     /// Records what a server would have given to a login that `began` then.
     void note_defaults(const std::shared_ptr<pool>& of, const login_defaults_ptr& found,
                        bool is_primary, clock::time_point began);
-    /// Records whether the primary could give the pool's defaults to a new connection.
-    static void note_restoration(pool& of, bool is_possible) { of.cannot_grow_ = !is_possible; }
+    /// Records whether the primary has accepted a new connection with the pool's password, role and
+    /// defaults.
+    static void note_growth(pool& of, bool is_possible) { of.cannot_grow_ = !is_possible; }
     /// Moves a new link to the pool of its family that has these defaults. The slot stays valid.
     void move_to_sibling(server_link& link, const login_defaults_ptr& defaults);
+    /// The same for a link that has got new values for defaults that could not be restored. The
+    /// sessions of its former pool follow when they need a connection.
+    void move_to_successor(server_link& link, const login_defaults_ptr& defaults);
+    /// Returns the pool that they follow to, or null.
+    std::shared_ptr<pool> successor_of(const pool& of);
+    void set_role_name(const pool& of, std::string name);
+    std::string role_name_of(const pool& of) const;
     /// Takes login_query::result_settings() of a new link.
     void note_result_settings(server_link& link, std::uint64_t hash, bool is_primary);
     /// Returns true if a login would rely on defaults that were last checked before `since`.
@@ -272,6 +283,11 @@ public:
     void retire(pool& of);
     /// The same for all pools of a credential.
     void retire(const core::credential& gone, std::string_view user);
+    /// Records that the primary has accepted this password of the link's role.
+    void note_password(const server_link& link, const credential_ptr& accepted);
+    /// Returns the password that the primary has accepted last for the pool's role, or null. It is
+    /// for sessions that are open already, and must never admit a client.
+    credential_ptr newest_password(const pool& of) const;
     /// Returns true if the pool has sessions, or a welcome from `since` or later.
     bool is_in_service(const std::weak_ptr<pool>& which, clock::time_point since) const;
 
@@ -358,8 +374,14 @@ private:
     /// Anybody can name users and databases.
     static constexpr std::size_t demand_count_max = 10'000;
     std::unordered_map<std::string, told_demand> demands_;  ///< By user and database.
-    std::set<std::string> number_keepers_;                  // user and database
-    std::unordered_map<int, std::size_t> link_counts_;      // by node
+    struct accepted_password {
+        credential_ptr secret;
+        std::uint32_t role = 0;
+        clock::time_point at = clock::time_point::min();
+    };
+    std::unordered_map<std::string, accepted_password> passwords_;  // by user, while it has a pool
+    std::set<std::string> number_keepers_;                          // user and database
+    std::unordered_map<int, std::size_t> link_counts_;              // by node
     std::vector<pool_load> failed_checkouts_;
     std::uint64_t failed_checkout_count_ = 0;
     std::atomic<std::uint64_t> generation_{1};

@@ -96,6 +96,37 @@ void link_pool::move_to_sibling(server_link& link, const login_defaults_ptr& def
     if (--from->link_count == 0) from->welcome.reset();
 }
 
+void link_pool::move_to_successor(server_link& link, const login_defaults_ptr& defaults)
+{
+    {
+        const std::lock_guard guard{mutex_};
+        auto& from = *link.home();
+        from.successor_ = defaults;
+        from.successor_for_ = from.family->current_id;
+    }
+    move_to_sibling(link, defaults);
+}
+
+std::shared_ptr<pool> link_pool::successor_of(const pool& of)
+{
+    const std::lock_guard guard{mutex_};
+    const bool is_valid =
+        of.successor_ && of.is_superseded() && of.successor_for_ == of.family->current_id;
+    return is_valid ? sibling(of, of.successor_) : nullptr;
+}
+
+void link_pool::set_role_name(const pool& of, std::string name)
+{
+    const std::lock_guard guard{mutex_};
+    of.family->role_name = std::move(name);
+}
+
+std::string link_pool::role_name_of(const pool& of) const
+{
+    const std::lock_guard guard{mutex_};
+    return of.family->role_name;
+}
+
 void link_pool::note_result_settings(server_link& link, std::uint64_t hash, bool is_primary)
 {
     auto& home = *link.home();

@@ -80,8 +80,9 @@ awaitable<> role_monitor::run()
 {
     while (!tasks_.is_stopped()) {
         const auto now = clock::now();
+        const auto grace_end = end_overdue(now);
         if (watched_.empty() || now < next_check_at_) {
-            wake_.expires_at(watched_.empty() ? clock::time_point::max() : next_check_at_);
+            wake_.expires_at(watched_.empty() ? grace_end : std::min(grace_end, next_check_at_));
             (void)co_await wake_.async_wait(runtime::tuple_token);
             continue;
         }
@@ -176,7 +177,8 @@ awaitable<> role_monitor::read(std::span<const role_login> logins, statuses& fou
 
 void role_monitor::apply(const statuses& found, clock::time_point at)
 {
-    pool_set locked_out;
+    std::vector<lockout_order> locked_out;
+    const bool has_grace = settings_->lockout_grace_period.count() > 0;
     std::set<role_login> logged;
     for (auto& each : watched_) {
         const auto result = found.find(each.login);
@@ -191,15 +193,34 @@ void role_monitor::apply(const statuses& found, clock::time_point at)
             next_check_at_ = std::min(next_check_at_, at + lockout::grace);
             continue;
         }
-        locked_out.insert(owner);
-        if (!logged.insert(each.login).second) continue;
+        auto order = lockout_order{owner, describe_lockout(each.login, status), at};
+        const bool is_repeated = std::ranges::count(in_grace_, owner, &lockout_order::of) > 0;
+        if (has_grace) in_grace_.push_back(order);
+        order.spares_transactions = has_grace;
+        locked_out.push_back(std::move(order));
+        if (is_repeated || !logged.insert(each.login).second) continue;
         runtime::log::write(
             config::message_level::log, {},
             {.message = fmt::format("terminating all sessions of user \"{}\" in database \"{}\"",
                                     owner->user, owner->database),
-             .detail = describe_lockout(each.login, status)});
+             .detail = locked_out.back().reason});
     }
-    if (!locked_out.empty()) terminate_(std::move(locked_out), at);
+    if (!locked_out.empty()) terminate_(locked_out);
+}
+
+clock::time_point role_monitor::end_overdue(clock::time_point now)
+{
+    const auto grace = settings_->lockout_grace_period;
+    const auto first_left = std::ranges::find_if(
+        in_grace_, [&](const lockout_order& each) { return now < each.begun_before + grace; });
+    if (first_left != in_grace_.begin()) terminate_({in_grace_.begin(), first_left});
+    in_grace_.erase(in_grace_.begin(), first_left);
+    return in_grace_.empty() ? clock::time_point::max() : in_grace_.front().begun_before + grace;
+}
+
+void role_monitor::leave(std::string_view database)
+{
+    if (connection_ && login_of_directory(*settings_).database == database) close();
 }
 
 void role_monitor::log_failure(const std::string& detail)

@@ -16,7 +16,13 @@
 
 namespace pgtorii::core {
 
-using pool_set = std::set<std::shared_ptr<pool>>;
+/// Tells the sessions of a user to end.
+struct lockout_order {
+    std::shared_ptr<pool> of;
+    std::string reason;
+    clock::time_point begun_before;  ///< Later sessions have passed a new login.
+    bool spares_transactions = false;
+};
 
 /// Finds the pools whose users have been locked out. A session may have no process on the primary
 /// that an administrator could terminate. One query in each role_check_period covers all pools that
@@ -26,8 +32,7 @@ using pool_set = std::set<std::shared_ptr<pool>>;
 /// Invariant: only a result from the primary ends sessions, never a failure.
 class role_monitor {
 public:
-    /// Ends the sessions of these pools that began before the given time.
-    using termination = std::function<void(pool_set, clock::time_point)>;
+    using termination = std::function<void(const std::vector<lockout_order>&)>;
 
     role_monitor(boost::asio::io_context& control, link_pool& links, settings_ptr settings,
                  termination terminate);
@@ -39,6 +44,9 @@ public:
     /// Adds a pool to the periodic check. Call it once, when a client has logged in. `oid` is that
     /// of the role, or zero if it is unknown. Any thread.
     void watch(std::weak_ptr<pool> owner, role_login login, std::uint32_t oid);
+
+    /// Closes the connection if it is in this database.
+    void leave(std::string_view database);
 
     void stop();
     runtime::awaitable<> join() { return tasks_.join(); }
@@ -59,6 +67,8 @@ private:
     runtime::awaitable<bool> connect();
     runtime::awaitable<> read(std::span<const role_login> logins, statuses& found);
     void apply(const statuses& found, clock::time_point at);
+    /// Ends the transactions whose lockout_grace_period is over. Returns when the next one is.
+    clock::time_point end_overdue(clock::time_point now);
     void log_failure(const std::string& detail);
     void close();
 
@@ -70,6 +80,7 @@ private:
     ha::cluster_view_ptr view_;
     std::vector<watched_pool> watched_;
     std::map<role_login, clock::time_point> failed_at_;
+    std::vector<lockout_order> in_grace_;
     std::shared_ptr<lookup_connection> connection_;
     clock::time_point next_check_at_{};
     clock::time_point reconnect_at_{};

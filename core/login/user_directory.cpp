@@ -66,6 +66,11 @@ void user_directory::on_view(const ha::cluster_view_ptr& view)
     if (channel_ && !channel_->may_stay(*view)) close_channel();
 }
 
+void user_directory::leave(std::string_view database)
+{
+    if (channel_ && login_of_directory(*settings_).database == database) close_channel();
+}
+
 void user_directory::ask(std::string user, bool wants_password, listener told,
                          std::function<bool()> is_wanted)
 {

@@ -68,6 +68,9 @@ public:
     /// askers have all gone (`is_wanted`, called on that thread) is dropped. Any thread.
     void ask(std::string user, bool wants_password, listener told, std::function<bool()> is_wanted);
 
+    /// Closes the connection if it is in this database.
+    void leave(std::string_view database);
+
     std::vector<int> servers_to_ask() const;
     bool is_connected() const { return channel_ != nullptr; }
 

@@ -3,6 +3,7 @@
 #include "core/base/clock.hpp"
 #include "core/prepared/inferred_types.hpp"
 #include "core/prepared/prepare_command.hpp"
+#include "core/prepared/statement_memory.hpp"
 #include "core/settings/session_settings.hpp"
 #include "routing/sql/statement_facts.hpp"
 
@@ -297,6 +298,7 @@ public:
 
     /// Bytes that these take, about; and those of all sessions. Any thread.
     std::size_t size() const { return by_name_ ? by_name_->bytes : 0; }
+    std::size_t memory() const { return by_name_ ? by_name_->memory.bytes() : 0; }
     static std::size_t total_size() { return total_.load(std::memory_order_relaxed); }
 
 private:
@@ -306,11 +308,16 @@ private:
         statements_by_name statements;
         std::set<std::string> undescribed;  // names in `statements`
         std::size_t bytes = 0;
+        statement_memory memory;
 
         table() = default;
         table(const table&) = delete;
         table& operator=(const table&) = delete;
-        ~table() { total_ -= bytes; }
+        ~table()
+        {
+            total_ -= bytes;
+            statements.for_each_named([this](const prepared_ptr& each) { memory.remove(*each); });
+        }
         static std::size_t size_of(const prepared_statement* of)
         {
             constexpr std::size_t fixed = 400;
@@ -321,6 +328,8 @@ private:
             const auto change = size_of(come) - size_of(gone);  // may wrap, and wraps back
             bytes += change;
             total_ += change;
+            if (come && !come->name.empty()) memory.add(*come);
+            if (gone && !gone->name.empty()) memory.remove(*gone);
         }
         void erase(const std::string& name)
         {

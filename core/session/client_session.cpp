@@ -223,12 +223,18 @@ bool client_session::is_busy_since(clock::time_point then) const
     return client.home.loop.now() - std::max(facts.transaction_time, facts.state_time) <= then;
 }
 
-bool client_session::is_admitted_to(const pool_set& pools, clock::time_point then) const
+void client_session::lock_out(const lockout_order& order)
 {
-    const auto& client = session_.client;
-    return client.is_logged_in && client.began < then &&
-           (pools.contains(client.pool) ||
-            (client.login && pools.contains(client.login->own_pool)));
+    auto& client = session_.client;
+    if (!client.is_logged_in || client.began >= order.begun_before) return;
+    // The session may have moved to a pool with other defaults since the check.
+    const bool is_in_pool =
+        client.pool == order.of ||
+        (client.pool->family == order.of->family && client.pool->role_oid != 0 &&
+         client.pool->role_oid == order.of->role_oid);
+    if (!is_in_pool && (!client.login || client.login->own_pool != order.of)) return;
+    client.explain_end(order.reason);
+    wake(order.spares_transactions ? event_finish : event_end | event_stop);
 }
 
 void client_session::make_room(bool is_told)

@@ -42,7 +42,7 @@ public:
     {
         return session_.client.database() == database;
     }
-    bool is_admitted_to(const pool_set& pools, clock::time_point then) const override;
+    void lock_out(const lockout_order& order) override;
     void make_room(bool is_told) override;
 
 private:

@@ -26,6 +26,7 @@
 #include "core/session/local/extended_commands.hpp"
 #include "core/session/local/local.hpp"
 #include "core/session/parts/connections.hpp"
+#include "core/session/read/admission.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/relay.hpp"
 #include "core/session/replies/replies.hpp"
@@ -67,6 +68,10 @@ task<bool> serve_request(session_state& session, unit request)
     request_result result;
     auto& route = result.route;
     begin_request(session);
+    using admission = client_stream::admission;
+    const auto admitted = session.stream.admitted();
+    session.stream.admit(admission::none);
+    client.wants_cancel = admitted == admission::canceled;
     if (may_be_batch(session, request)) split_batch(session, request);
     std::shared_ptr<const routing::analyzed_text> long_statement;
     if (request.bytes > inline_analysis_bytes_max) [[unlikely]] {
@@ -136,7 +141,12 @@ task<bool> serve_request(session_state& session, unit request)
         // check_out().
         bool has_slot = link || session.lease.has_pool_slot_for(route.node) ||
                         (work.process_ids && take_slot_for_signal(session, request));
-        if (!has_slot) {
+        if (!has_slot && admitted > admission::has_slot) [[unlikely]] {
+            // The request has had its wait before it was read.
+            (void)has_taken_pool_slot(client, admitted == admission::queue_full
+                                                  ? lease::pool_slot_outcome::refused
+                                                  : lease::pool_slot_outcome::missed);
+        } else if (!has_slot) {
             has_slot = has_taken_pool_slot(client, co_await take_slot(session, route));
             if (has_slot) link = check_out_after_queue(session, request, route);
         }
@@ -180,7 +190,10 @@ task<bool> serve_request(session_state& session, unit request)
     if ((bypasses_primary || work.is_timeout_suspended) && !has_queued(work))
         restart_idle_timeout(session);
     if (!session.transaction.is_open()) work.deferral_limit.reset();
-    co_return finish_request(client, session.transaction, *session.work, result);
+    const bool goes_on = finish_request(client, session.transaction, *session.work, result);
+    if (long_statement && !work.pipeline && !session.transaction.is_in_request()) [[unlikely]]
+        release_long_statement(client, session.record, work);
+    co_return goes_on;
 }
 
 /// Serves the pipelined requests that were sent before their predecessor was answered, and those
@@ -257,6 +270,14 @@ task<bool> check_standbys(session_state& session)
     co_return !is_session_over(session);
 }
 
+task<bool> admit(session_state& session, std::size_t wanted)
+{
+    session.idle_time.end();
+    session.client.note_activity(session_activity::serving);
+    co_await admit_request(session, wanted);
+    co_return !is_session_over(session);
+}
+
 task<bool> wait_for_message(session_state& session)
 {
     co_await wait_for_rest(session,
@@ -268,6 +289,7 @@ task<bool> wait_for_message(session_state& session)
 /// come first.
 bool try_release(session_state& session)
 {
+    if (session.stream.admitted() == client_stream::admission::has_slot) return true;
     pin_if_tracker_pinned(session);
     if (is_state_check_due(session)) return false;
     release_idle_connections(session);
@@ -355,6 +377,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
         is_over = true;
         return {};
     case unit::kind::broken: is_over = true; return {};
+    case unit::kind::over_budget: return admit(session, framed.bytes);
     default:
         session.idle_time.end();
         client.note_activity(session_activity::serving);

@@ -1,7 +1,5 @@
 #include "core/settings/login_attempts.hpp"
 
-#include <fmt/format.h>
-
 #include <chrono>
 #include <utility>
 
@@ -31,7 +29,7 @@ const login_defaults_ptr& login_attempts::wanted() const
 restoration login_attempts::needed_restoration() const
 {
     if (wanted() == found()) return {};
-    if (!refusal_.empty()) return {{}, refusal_};
+    if (!refusal_.obstacle.empty()) return refusal_;
     return restore_defaults(request_.packet, *wanted(), *found(), request_.allows_empty);
 }
 
@@ -77,7 +75,7 @@ login_attempts::verdict login_attempts::on_ready(clock::time_point now,
                                 ? answer.values.empty() && !history.has_changed() &&
                                       altered_at < began_ - std::chrono::seconds{1}
                                 : answer.version == expected_version_;
-    if (!is_certain) refusal_.clear();
+    if (!is_certain) refusal_ = {};
     expected_version_ = answer.version;
     known_.method = query_.last_method();
     const bool has_reloaded = found() && answer.loaded_at != found()->loaded_at;
@@ -93,13 +91,18 @@ login_attempts::verdict login_attempts::on_ready(clock::time_point now,
     history.note_login(request_.node, found(), known_.method, began_);
     if (is_restoring()) return verdict::accepted;
     plan_ = needed_restoration();
+    while (request_.accepts_new_values && !plan_.replaceable.empty()) {
+        request_.wanted = with_default_of(*wanted(), *found(), plan_.replaceable);
+        refusal_ = {};
+        plan_ = needed_restoration();
+    }
     if (!plan_.obstacle.empty()) return verdict::impossible;
     return is_restoring() ? repeat(now) : verdict::accepted;
 }
 
 void login_attempts::on_refused(std::string_view message, clock::time_point now)
 {
-    refusal_ = fmt::format("The server refused the defaults: {}.", message);
+    refusal_ = refused_restoration(plan_, message);
     plan(now);
 }
 

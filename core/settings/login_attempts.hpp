@@ -25,6 +25,8 @@ public:
         /// For a new session on a standby: the last known defaults. They are wanted unless the
         /// standby has newer ones.
         login_defaults_ptr latest{};
+        /// A default that cannot be restored takes the server's value, which changes wanted().
+        bool accepts_new_values = false;
     };
     enum class verdict : std::uint8_t { accepted, again, impossible };
 
@@ -62,7 +64,7 @@ private:
     request request_;
     login_history::entry known_;
     std::string expected_version_;
-    std::string refusal_;  // the error with which the server rejected the options for that version
+    restoration refusal_;  // why the server has rejected the options for that version
     restoration plan_;
     login_query query_{login_query::method::none, false};
     clock::time_point began_;

@@ -24,6 +24,15 @@ bool is_never_restored(std::string_view name)
     return std::ranges::any_of(prefixes, [name](auto each) { return name.starts_with(each); });
 }
 
+/// Returns a restoration that fails because of a parameter. The role decides on privileges, and
+/// session_replication_role on triggers and constraints, so no session goes on with another value.
+restoration failed_for(const std::string& name, std::string obstacle)
+{
+    const bool is_kept =
+        name == "role" || name == "session_authorization" || name == "session_replication_role";
+    return {.packet = {}, .obstacle = std::move(obstacle), .replaceable = is_kept ? "" : name};
+}
+
 bool is_in_startup_message(std::string_view packet, const std::string& name)
 {
     const auto options = ' ' + lower_case(protocol::startup_value(packet, "options").value_or(""));
@@ -100,7 +109,7 @@ restoration restore_defaults(std::string_view packet, const login_defaults& want
     // A server that is not a physical copy has its own OIDs and defaults.
     if (!wanted.system.empty() && !found.system.empty() && wanted.system != found.system) return {};
     if (wanted.role != found.role) return {{}, "The user name belongs to another role."};
-    std::string options;
+    login_defaults::settings restored;
     for (const auto& [name, value] : wanted.values) {
         const auto existing = found.values.find(name);
         if (name == "role" && existing != found.values.end() && existing->second == value &&
@@ -108,7 +117,7 @@ restoration restore_defaults(std::string_view packet, const login_defaults& want
             return {{}, "The name of the default role belongs to another role."};
         if ((existing == found.values.end() || existing->second != value) &&
             !is_never_restored(name))
-            append_startup_option(options, name, value);
+            restored.emplace(name, value);
     }
     for (const auto& [name, unused] : found.values) {
         if (wanted.values.contains(name) || is_never_restored(name) ||
@@ -116,15 +125,50 @@ restoration restore_defaults(std::string_view packet, const login_defaults& want
             continue;
         const auto value = value_without_default(name, wanted, found);
         if (!value && (!allows_empty || name.find('.') == std::string::npos))
-            return {{}, fmt::format("Parameter \"{}\" had no default at login.", name)};
-        append_startup_option(options, name, value.value_or(""));
+            return failed_for(name, fmt::format("Parameter \"{}\" had no default at login.", name));
+        restored.emplace(name, value.value_or(""));
     }
-    if (options.empty()) return {};
-    auto made = with_first_options(packet, std::move(options));
+    if (restored.empty()) return {};
+    restoration made;
+    std::string options;
+    for (const auto& [name, value] : restored) {
+        append_startup_option(options, name, value);
+        made.restored.push_back(name);
+    }
+    made.packet = with_first_options(packet, std::move(options));
     constexpr std::size_t packet_bytes_max = 10'000;  // MAX_STARTUP_PACKET_LENGTH
-    if (made.size() > packet_bytes_max)
-        return {{}, "The defaults are too long for a startup message."};
-    return {std::move(made)};
+    if (made.packet.size() <= packet_bytes_max) return made;
+    const auto longest =
+        std::ranges::max_element(restored, {}, [](const auto& each) { return each.second.size(); });
+    return failed_for(longest->first, "The defaults are too long for a startup message.");
+}
+
+restoration refused_restoration(const restoration& attempt, std::string_view message)
+{
+    // In every language, the message names the parameter between quotation marks.
+    const auto text = ' ' + lower_case(message) + ' ';
+    const auto is_in_name = [](char each) {
+        return (each >= 'a' && each <= 'z') || (each >= '0' && each <= '9') || each == '_' ||
+               each == '.';
+    };
+    std::string refused;
+    for (const auto& name : attempt.restored) {
+        const auto at = text.find(name);
+        if (at != std::string::npos && !is_in_name(text[at - 1]) &&
+            !is_in_name(text[at + name.size()]) && name.size() > refused.size())
+            refused = name;
+    }
+    return failed_for(refused, fmt::format("The server refused the defaults: {}.", message));
+}
+
+login_defaults_ptr with_default_of(const login_defaults& wanted, const login_defaults& found,
+                                   const std::string& name)
+{
+    auto made = std::make_shared<login_defaults>(wanted);
+    made->values.erase(name);
+    if (const auto value = found.values.find(name); value != found.values.end())
+        made->values.insert(*value);
+    return made;
 }
 
 }  // namespace pgtorii::core

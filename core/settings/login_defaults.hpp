@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -37,11 +38,21 @@ struct restoration {
     std::string packet;  ///< The startup message, or empty if the session's own suffices.
     /// The reason why no startup message can restore the defaults, if any.
     std::string obstacle{};
+    /// The parameter that is the obstacle, if a session may go on with its new value.
+    std::string replaceable{};
+    std::vector<std::string> restored{};  ///< The parameters that `packet` sets.
 };
 
 /// Adds the `wanted` values that differ from the `found` ones to the options of a startup message,
 /// so that RESET leads back to them. `allows_empty`: allow_empty_custom_settings.
 restoration restore_defaults(std::string_view packet, const login_defaults& wanted,
                              const login_defaults& found, bool allows_empty);
+
+/// Describes the obstacle after a server has refused the packet of `attempt` with this message.
+restoration refused_restoration(const restoration& attempt, std::string_view message);
+
+/// Returns `wanted` with the default that `found` has for one parameter.
+login_defaults_ptr with_default_of(const login_defaults& wanted, const login_defaults& found,
+                                   const std::string& name);
 
 }  // namespace pgtorii::core

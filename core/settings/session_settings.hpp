@@ -95,6 +95,7 @@ public:
     }
     /// These and one that no record has, so that the way from there begins with a reset.
     static link_settings_ptr with_unknown(const link_settings_ptr& known);
+    static bool is_only_unknown(const link_settings_ptr& known);
     /// What brings a link from one of them to another, in order; empty when they are equal.
     static std::vector<std::string> statements_between(const link_settings_ptr& from,
                                                        const link_settings_ptr& to);

@@ -162,6 +162,11 @@ session_settings::link_settings_ptr session_settings::with_unknown(const link_se
     return std::make_shared<const std::vector<setting>>(std::move(more));
 }
 
+bool session_settings::is_only_unknown(const link_settings_ptr& known)
+{
+    return known && known->size() == 1 && known->front().name == "*";
+}
+
 bool session_settings::is_in_order()
 {
     (void)link_settings();

@@ -158,6 +158,13 @@ void causal_watch::on_wake()
     for (const auto& at : servers_) at->wake.cancel();
 }
 
+void causal_watch::leave(int node, std::string_view database)
+{
+    for (const auto& at : servers_) {
+        if (at->node == node && at->channel && at->login.database == database) disconnect(*at);
+    }
+}
+
 void causal_watch::stop()
 {
     tasks_.stop();

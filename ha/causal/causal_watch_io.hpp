@@ -55,6 +55,9 @@ public:
     /// The board wants the sampler to be woken (post this to the control thread).
     void on_wake();
 
+    /// Closes the connection to a server if it is in this database.
+    void leave(int node, std::string_view database);
+
     /// Ends all sampling. Then join(), before the watch is destroyed.
     void stop();
     runtime::awaitable<void> join() { return tasks_.join(); }

@@ -206,8 +206,20 @@ void probe::ask_again()
 {
     result_ = {};
     input_bytes_ = 0;
-    role_is_known_ = false;
+    role_is_known_ = asks_for_locks_ = false;
     ask();
+}
+
+void probe::ask_for_locked_databases()
+{
+    input_bytes_ = 0;
+    asks_for_locks_ = true;
+    locked_databases_.clear();
+    begin_question().query(
+        "SELECT d.datname FROM pg_catalog.pg_lock_status() l JOIN pg_catalog.pg_database d"
+        " ON l.objid OPERATOR(pg_catalog.=) d.oid WHERE l.classid OPERATOR(pg_catalog.=) 1262"
+        " AND l.mode OPERATOR(pg_catalog.=) ANY ('{ShareLock,AccessExclusiveLock}')"
+        " AND l.locktype OPERATOR(pg_catalog.=) 'object'");
 }
 
 void probe::on_login_end(server_login::outcome reached)
@@ -221,6 +233,7 @@ void probe::on_login_end(server_login::outcome reached)
 
 void probe::on_answer_message(char type, std::span<const std::byte> body)
 {
+    if (asks_for_locks_) return server_talk::on_answer_message(type, body);
     switch (type) {
     case 'S': return on_login_step(login_state().on_message(type, body));
     case 'E': return on_error(body);
@@ -298,6 +311,12 @@ void probe::ask_to_write()
 
 error_code probe::on_row(std::span<const std::byte> body)
 {
+    if (asks_for_locks_) {
+        std::array<reply_column, 1> name;
+        const auto failure = read_columns(body, name);
+        if (!failure) locked_databases_.emplace_back(name.front().text);
+        return failure;
+    }
     std::array<reply_column, std::ranges::max(column_counts)> row;
     if (const auto failure = read_columns(body, std::span(row).first(column_counts[question_])))
         return failure;

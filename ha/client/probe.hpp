@@ -42,6 +42,11 @@ public:
     bool is_writing() const { return is_writing_; }
     /// Repeats the questions on the same connection. Only after an answer.
     void ask_again();
+    /// Asks instead which databases a command is copying, moving, renaming or dropping. Such a
+    /// command
+    /// waits 5 s for the other connections to close. Only after an answer.
+    void ask_for_locked_databases();
+    const std::vector<std::string>& locked_databases() const { return locked_databases_; }
     /// Reads the system identifier separately if the server lacks the WAL functions.
     void require_identifier() { needs_identifier_ = true; }
 
@@ -87,6 +92,8 @@ private:
     bool has_limits_ = false;
     bool needs_identifier_ = false;
     observation result_;
+    bool asks_for_locks_ = false;
+    std::vector<std::string> locked_databases_;
 };
 
 }  // namespace pgtorii::ha

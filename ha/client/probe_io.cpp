@@ -156,6 +156,20 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
     co_return outcome;
 }
 
+runtime::awaitable<error_code> find_locked_databases(runtime::control_connection& connection,
+                                                     probe& talk, clock::time_point deadline)
+{
+    error_code failure;
+    connection.stream.cancel(failure);  // the wait for its end
+    connection.set_deadline(deadline);
+    talk.ask_for_locked_databases();
+    if (!failure) failure = co_await converse(connection, talk);
+    if (!failure) failure = talk.failure();
+    if (connection.is_late()) failure = errc::check_late;
+    connection.set_deadline(clock::time_point::max());
+    co_return failure;
+}
+
 runtime::awaitable<probe_outcome> probe_again(probe_outcome last, clock::time_point deadline)
 {
     auto& connection = *last.connection;

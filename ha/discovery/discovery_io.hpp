@@ -28,6 +28,8 @@ public:
     /// displaced_by() returns.
     void reconfigure(monitor::settings_ptr settings);
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
+    /// Closes the connection of backend_discovery_query if it is in this database.
+    void leave(std::string_view database) { query_.leave(database); }
     /// Receives each member list that the Patroni client has fetched.
     void on_members(const patroni_answer& answer);
 

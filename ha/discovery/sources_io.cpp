@@ -45,6 +45,7 @@ runtime::awaitable<error_code> query_source::open(const node_config& server,
     const auto deadline = clock::now() + source_timeout;
     connection_ = std::make_shared<runtime::control_connection>(home_);
     list_query_.emplace(server.login);
+    database_ = server.login.database;
     if (!resolver_ || !resolver_->is_of(server.hostname, server.port))
         resolver_.emplace(home_, server.hostname, server.port);
     const auto addresses = co_await resolver_->resolve(deadline);
@@ -63,6 +64,7 @@ runtime::awaitable<discovery_answer> query_source::ask(node_config server,
                                                        std::string sql, int default_port)
 {
     error_code failure;
+    is_asking_ = true;
     if (!connection_) failure = co_await open(server, tls);
     if (!failure && !list_query_->failure()) {
         connection_->set_deadline(clock::now() + source_timeout);
@@ -75,10 +77,20 @@ runtime::awaitable<discovery_answer> query_source::ask(node_config server,
                        : failure                         ? failure.message()
                                                          : "";
     connection_->set_deadline(clock::time_point::max());
+    is_asking_ = false;
+    if (std::exchange(must_leave_, false) || !cause.empty()) close();
     if (cause.empty()) co_return list_query_->answer();
-    close();
     co_return discovery_answer{
         .failure = fmt::format("the query failed on node {}: {}", server.id, cause)};
+}
+
+void query_source::leave(std::string_view database)
+{
+    if (database != database_) return;
+    if (is_asking_)
+        must_leave_ = true;
+    else
+        close();
 }
 
 void query_source::close()

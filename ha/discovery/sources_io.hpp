@@ -39,6 +39,8 @@ public:
                                              std::string sql, int default_port);
     /// Must not be called during ask().
     void close();
+    /// Closes the connection if it is in this database; during ask(), at its end.
+    void leave(std::string_view database);
 
 private:
     runtime::awaitable<error_code> open(const node_config& server, runtime::tls_context_ptr tls);
@@ -47,6 +49,9 @@ private:
     std::optional<address_source> resolver_;
     std::shared_ptr<runtime::control_connection> connection_;
     std::optional<server_list_query> list_query_;
+    std::string database_;
+    bool is_asking_ = false;
+    bool must_leave_ = false;
 };
 
 /// Lists Patroni's members, the leader first. patroni_member::node refers to `nodes`.

@@ -68,6 +68,9 @@ struct monitor::watcher {
     std::shared_ptr<runtime::control_connection> kept;
     std::shared_ptr<probe> kept_talk;
     clock::time_point reusable_until{};
+    // PostgreSQL waits 5 s for the other connections to a database.
+    static constexpr std::chrono::seconds lock_check_period{2};
+    clock::time_point lock_check_at = clock::now() + lock_check_period;
     bool session_failed = false;  // since the last probe began
     bool session_saw_shutdown = false;
     unsigned unsupported = 0;  // see observation
@@ -311,6 +314,13 @@ runtime::awaitable<void> monitor::until_due(watcher& at)
             if (!is_off) due = at.schedule.due(pause);
         }
         if (due <= clock::now()) co_return;
+        if (at.kept && at.config.id == view()->primary && !state_.decided().plan.is_switchover) {
+            if (at.lock_check_at <= clock::now()) {
+                co_await leave_locked_databases(at);
+                continue;
+            }
+            due = std::min(due, at.lock_check_at);
+        }
         at.wake.expires_at(due);
         const auto woken = co_await at.wake.async_wait(runtime::tuple_token);
         static_cast<void>(woken);
@@ -381,12 +391,42 @@ void monitor::keep_open(watcher& at)
         const auto kept = weak_kept.lock();
         if (failure == boost::asio::error::operation_aborted || !self || !kept) return;
         auto& present_one = (*self)->watches_[static_cast<std::size_t>(node)]->look.kept;
-        if (present_one != kept) return;  // the next look has begun
+        if (present_one != kept) return;  // the next probe or query has begun
         disconnect(*std::exchange(present_one, nullptr));
-        (*self)->publish((*self)->state_.on_disconnected(node, present()));
-        (*self)->on_kick(node, trouble::unspecified);
+        (*self)->on_lost(node);
     };
     at.kept->stream.async_wait(runtime::control_connection::socket::wait_read, on_news);
+}
+
+void monitor::on_lost(int node)
+{
+    publish(state_.on_disconnected(node, present()));
+    on_kick(node, trouble::unspecified);
+}
+
+runtime::awaitable<void> monitor::leave_locked_databases(watcher& at)
+{
+    // The next probe waits meanwhile.
+    constexpr std::chrono::milliseconds answer_limit{500};
+    constexpr std::chrono::seconds return_delay{10};
+    const auto kept = std::exchange(at.kept, nullptr);
+    const auto talk = at.kept_talk;
+    const int node = at.config.id;
+    const auto failure = co_await find_locked_databases(*kept, *talk, clock::now() + answer_limit);
+    const bool is_refused = !failure && !talk->refusal().empty();  // do not fill the server's log
+    at.lock_check_at = clock::now() + (is_refused ? unsupported_pause : watcher::lock_check_period);
+    if (tasks_.is_stopped() || !is_backend(at.config, state_.config())) co_return disconnect(*kept);
+    const auto& locked = talk->locked_databases();
+    for (const auto& database : locked) leave_(node, database);
+    if (!failure && std::ranges::count(locked, at.config.login.database) == 0) {
+        at.kept = kept;
+        co_return keep_open(at);
+    }
+    disconnect(*kept);
+    if (failure && failure != errc::check_late)
+        on_lost(node);
+    else
+        at.schedule.want(clock::now() + (failure ? watcher::lock_check_period : return_delay));
 }
 
 void monitor::kick(int node, trouble why)

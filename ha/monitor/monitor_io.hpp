@@ -43,6 +43,9 @@ enum class trouble : std::uint8_t {
 /// open until the next one begins, and its loss starts both kinds of looks at once, so that a crash
 /// of a server is noticed when no session is there to tell.
 ///
+/// On the primary, that connection also finds the commands that need a database for themselves, so
+/// that pgtorii's own connections can leave it in time.
+///
 /// A third task tests the disk of a primary after a session has found it full.
 ///
 /// With replication_delay_source_cmd one more task runs that command every sr_check_period.
@@ -88,6 +91,12 @@ public:
     /// `news` runs after each look, whether the view has changed or not.
     void tell(std::function<void()> news) { news_ = std::move(news); }
 
+    /// `leave` must close the connections of other components to a database of the primary.
+    void on_locked_database(std::function<void(int node, const std::string& database)> leave)
+    {
+        leave_ = std::move(leave);
+    }
+
     /// A session saw trouble with the server: it is looked at soon. Any thread; cheap when many
     /// report the same.
     void kick(int node, trouble why);
@@ -112,6 +121,8 @@ private:
     void wake_all();
     void on_kick(int node, trouble why);
     void keep_open(watcher& at);
+    void on_lost(int node);
+    runtime::awaitable<void> leave_locked_databases(watcher& at);
     void publish(const cluster_view_ptr& next);
     void write_log();
 
@@ -123,6 +134,7 @@ private:
     shared_check_statistics& checks_;
     publisher publish_;
     std::function<void()> news_ = [] {};
+    std::function<void(int, const std::string&)> leave_ = [](int, const std::string&) {};
     runtime::tls_context_ptr tls_;
     std::vector<std::unique_ptr<node_watch>> watches_;  // index is the node id
     runtime::timer delay_wake_;

@@ -38,6 +38,7 @@ data:
     num_init_children = 15
     peer_hosts = 'pgtorii-peers'
     pool_mode = 'session'
+    prepared_statement_memory_max = '256MB'
     secret_check_period = 5
     shutdown_timeout = 20
     sr_check_period = 0
@@ -91,7 +92,7 @@ spec:
       labels:
         app.kubernetes.io/name: pgtorii
       annotations:
-        checksum/configuration: "82e0bd56f48831c80e79a487116f5a6b4f64f51404b29e50c9211a2bbdf93ce9"
+        checksum/configuration: "070eefeab51fa2ca0910fbbdbe26c992e534614cb98c4693d47900ae7513892d"
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false

@@ -83,7 +83,9 @@ std::uint16_t state_of_text(const statement_facts& facts)
     unsigned state = facts.functions.empty() ? 0 : state_of_functions(facts);
     if (facts.change != setting_change::none) state |= verdict::recorded_settings;
     if (facts.change == setting_change::set && facts.name == "seed") state |= verdict::random_seed;
-    if (facts.keeps_custom_setting) state |= verdict::custom_settings;
+    // A text that could not be parsed is probably invalid, so its settings count once it has run.
+    if (facts.keeps_custom_setting && facts.kind != statement_kind::unparsed)
+        state |= verdict::custom_settings;
     if (facts.creates_temp) state |= verdict::temporary_tables;
     if (facts.holds_cursor) state |= verdict::held_cursors;
     if (facts.kind == statement_kind::listen) state |= verdict::listening;

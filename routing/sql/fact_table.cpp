@@ -31,6 +31,8 @@ constexpr std::uint64_t odd_second = 0xD1B54A32D192ED03;  // a multiplier from L
 /// What an entry costs besides its text and facts: list and map nodes, allocator headers.
 constexpr std::size_t entry_overhead = 256;
 
+}  // namespace
+
 std::size_t bytes_of(const query_facts& facts)
 {
     std::size_t total = sizeof(query_facts) + facts.statements.capacity() * sizeof(statement_facts);
@@ -63,8 +65,6 @@ std::size_t bytes_of(const query_facts& facts)
         total += variant ? bytes_of(*variant) : 0;
     return total;
 }
-
-}  // namespace
 
 std::uint64_t hash_of(std::string_view text, std::uint64_t seed)
 {

@@ -14,6 +14,9 @@ namespace pgtorii::routing {
 /// A 64-bit hash of `text` that nobody who does not know `seed` can make collide on purpose.
 std::uint64_t hash_of(std::string_view text, std::uint64_t seed);
 
+/// Returns the memory that the facts take.
+std::size_t bytes_of(const query_facts& facts);
+
 /// Facts by text, bounded in bytes; what was used least recently goes first. A find compares the
 /// whole text.
 class fact_table {

@@ -66,6 +66,7 @@ if(NOT PGTORII_SANITIZE)
   # It asserts the length of outages.
   set_tests_properties(${PGTORII_VARIANT}_cluster_three_hosts PROPERTIES RUN_SERIAL ON)
   pgtorii_long_test(soak PGTORII_SOAK=600)
+  pgtorii_long_test(memory PGTORII_CLIENTS=1000)
   pgtorii_long_test(sharing PGTORII_SCRIPTS=100)
   pgtorii_long_test(notifications PGTORII_SCRIPTS=300)
   pgtorii_long_test(tenants PGTORII_SCRIPTS=2000)

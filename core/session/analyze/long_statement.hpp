@@ -2,6 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/client.hpp"
+#include "core/session/parts/stage_access.hpp"
 #include "routing/sql/fact_cache.hpp"
 
 #include <cstddef>
@@ -18,5 +19,9 @@ inline constexpr std::size_t inline_analysis_bytes_max = 256UL * 1024;
 /// text itself.
 runtime::task<std::shared_ptr<const routing::analyzed_text>>
 analyze_long_statement(client& client, std::size_t request_bytes);
+
+/// Every client keeps the text of its unnamed statement, though drivers replace it after one use.
+/// Drops a long one that the request has run, if these texts take too much memory.
+void release_long_statement(const client& client, session_record& record, unit_at_work& work);
 
 }  // namespace pgtorii::core

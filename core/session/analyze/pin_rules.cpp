@@ -252,6 +252,8 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
             session.record().tracker.pin(routing::session_tracker::pin_cause::custom_setting);
         if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
     }
+    // The code may have been replaced since its analysis.
+    if (found.runs_code) link.residue.add(residue::hidden_settings);
     const bool pins_code =
         session.lease().shares_connections() &&
         session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;
@@ -375,15 +377,19 @@ void withdraw_ddl(pinning_access session)
 
 void withdraw_effects(pinning_access session, server_link& link)
 {
-    withdraw_ddl(session);
     auto& effects = session.effects();
-    (void)effects.catalog.take_dependency();
+    // In a transaction block, the earlier statements still count.
+    const bool is_alone = session.transaction().status() == 'I';
+    if (is_alone) {
+        withdraw_ddl(session);
+        (void)effects.catalog.take_dependency();
+    }
     if (!session.work().now.is_sole_pin_cause ||
         (session.pinning().state_kinds() & pinning::long_statement) != 0)
         return;
     link.residue.remove(residue::unknown_state);
     effects.confirm_state();
-    effects.end_transaction();
+    if (is_alone) effects.end_transaction();
     if (session.lease().shares_connections())
         session.pinning().unpin();
     else
@@ -472,6 +478,15 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
         if (is_referenced && is_foreign(name, entry)) found.push_back(name);
     }
     return found;
+}
+
+void pin_for_unparsed_text(pinning_access session, server_link& link,
+                           const routing::statement_facts& facts)
+{
+    if (facts.kind != statement_kind::unparsed || !facts.keeps_custom_setting) return;
+    auto found = verdict::harmless();
+    found.state = verdict::custom_settings;
+    note_verdict(session, link, found);
 }
 
 void pin_for_completed(pinning_access session, const server_link& link,

@@ -61,5 +61,9 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
 /// `has_taken_effect`: a LISTEN or LOAD has taken effect.
 void pin_for_completed(pinning_access session, const server_link& link,
                        const routing::statement_facts& facts, bool has_taken_effect);
+/// Pins the session if a text that pgtorii could not parse may have set a custom setting. Call it
+/// once the server has begun to run the text.
+void pin_for_unparsed_text(pinning_access session, server_link& link,
+                           const routing::statement_facts& facts);
 
 }  // namespace pgtorii::core

@@ -1,6 +1,7 @@
 #include "core/session/checkout/checkout.hpp"
 
 #include "core/session/checkout/connection_search.hpp"
+#include "core/session/checkout/inline_reset.hpp"
 #include "core/session/checkout/lost_transaction.hpp"
 #include "core/session/checkout/outdated_plans.hpp"
 #include "core/session/checkout/state_replay.hpp"
@@ -85,7 +86,7 @@ server_link* check_out_at_once(connection_access session, const unit& request,
                           !session.cluster().cache;
     if (!is_plain || !is_ready_for_read(session.record(), session.transaction(), lease, *link) ||
         must_discard_plans(session.client(), lease, session.work(), *link)) {
-        link = ready_connection(session, route.node);
+        link = ready_connection(session, route.node, may_reset_inline(session, request, *link));
         if (!link || must_check_result_type(session, request, *link)) return nullptr;
     }
     return is_route_outdated(session.client(), session.transaction(), lease, route, *link) ? nullptr

@@ -36,27 +36,53 @@ task<bool> wait_for_server(routing_access session, clock::time_point until, bool
     co_return co_await session.lease().wait_for_primary(until, std::move(stop_condition));
 }
 
-/// Gets an idle or new connection to `node`. If a new connection to the primary would not have the
-/// session's default settings, waits briefly for an existing one.
+/// Gets an idle or new connection to `node`. If the primary does not give the session its role,
+/// waits briefly for an existing connection. If it rejects the password, also for a client that
+/// logs in with the new one.
 task<opening> obtain_connection(client& client, lease& lease, int node, bool must_be_unused,
                                 bool ignores_custom_settings)
 {
+    constexpr std::chrono::seconds connection_wait{1};
+    constexpr std::chrono::seconds password_wait{5};
     auto& cluster = client.cluster();
-    const auto& pool = *client.pool;
-    const bool is_primary = node == cluster.view->primary;
-    if (!is_primary || !pool.cannot_grow()) {
+    const auto began = clock::now();
+    for (;;) {
+        const auto pool = client.pool;
+        const auto may_wait = [&] {
+            const auto waited = clock::now() - began;
+            return node == cluster.view->primary && !client.is_over() && !client.wants_cancel &&
+                   (pool->login.is_retired()
+                        ? waited < password_wait
+                        : waited < connection_wait && cluster.links.has_link(*pool, node));
+        };
+        while (pool->cannot_grow() && may_wait() && !cluster.links.has_parked(*pool, node)) {
+            if (cluster.links.has_link(*pool, node)) cluster.recall_idle();
+            runtime::deadline pause{client.events, event_pause};
+            cluster.loop.arm(pause, std::chrono::milliseconds{2});
+            client.note(co_await client.wait());
+        }
+        const bool has_waited = pool->cannot_grow();
         auto outcome = co_await lease.obtain(node, must_be_unused, ignores_custom_settings);
-        if (!is_primary || outcome.what != opening::outcome::other_defaults) co_return outcome;
+        const bool may_change =
+            outcome.what == opening::outcome::other_defaults || outcome.is_wrong_password();
+        if (!may_change || !may_wait() || !pool->cannot_grow() ||
+            (has_waited && cluster.links.has_parked(*pool, node)))
+            co_return outcome;
     }
-    const auto until = clock::now() + std::chrono::seconds{1};
-    while (cluster.links.has_link(pool, node) && !cluster.links.has_parked(pool, node) &&
-           !client.is_over() && clock::now() < until) {
-        cluster.recall_idle();
-        runtime::deadline pause{client.events, event_pause};
-        cluster.loop.arm(pause, std::chrono::milliseconds{2});
-        client.note(co_await client.wait());
+}
+
+/// Closes the idle connections to standbys that have the defaults of the session's former pool.
+void leave_former_pool(connection_access session)
+{
+    auto& lease = session.lease();
+    for (std::size_t i = lease.links.size(); i-- > 0;) {
+        auto& link = *lease.links[i];
+        if (link.home() != session.client().pool && link.node() != lease.main_node() &&
+            link.status == 'I' && link.ledger.is_idle() &&
+            !link.residue.has(residue::unknown_state) &&
+            link.node() != session.pinning().state_node())
+            drop_connection(session.client(), lease, session.work(), link);
     }
-    co_return co_await lease.obtain(node, must_be_unused, ignores_custom_settings);
 }
 
 /// The requirements and the progress of a search for a server connection.
@@ -213,6 +239,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
                 if (!reroute(session, route, outcome)) co_return nullptr;
                 continue;
             }
+            leave_former_pool(session);
             co_await rule_out_implicit_state(session, *link);
             if (client.is_over()) co_return nullptr;
         }

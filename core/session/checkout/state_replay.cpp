@@ -165,7 +165,7 @@ std::string application_name_sql(const client& client)
     return "SET application_name TO " + quote_literal(client.application_name());
 }
 
-server_link* ready_connection(connection_access session, int node)
+server_link* ready_connection(connection_access session, int node, bool resets_inline)
 {
     auto& work = session.work();
     auto& lease = session.lease();
@@ -173,7 +173,8 @@ server_link* ready_connection(connection_access session, int node)
     if (!link || !link->ledger.is_idle() || link->cancels_under_way > 0 ||
         link->residue.has(residue::late_cancel))
         return nullptr;
-    if (lacks_settings(session.record(), lease, *link) && !work.way.needs_no_settings) {
+    if (lacks_settings(session.record(), lease, *link) && !work.way.needs_no_settings &&
+        !resets_inline) {
         // The settings must be replayed, except on the connection that ran the SET: on_ready()
         // keeps its version current.
         return nullptr;

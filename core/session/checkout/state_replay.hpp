@@ -17,7 +17,8 @@ inline bool lacks_application_name(const client& client, const server_link& link
 /// Returns the statement that sets the client's application_name.
 std::string application_name_sql(const client& client);
 /// Returns the connection to `node` if it needs no replay, as for almost every query, or null.
-server_link* ready_connection(connection_access session, int node);
+/// `resets_inline` is the result of may_reset_inline().
+server_link* ready_connection(connection_access session, int node, bool resets_inline = false);
 /// Replays the session's settings. Must complete before any message of the client is sent.
 runtime::task<bool> replay_settings(replay_access session, server_link& link);
 /// `not_shareable`: the server works, but it cannot join the session's transaction.

@@ -127,9 +127,7 @@ void prepare_and_describe(analysis_access session, server_link& link,
 std::string recovery_for(analysis_access session, server_link& link)
 {
     const auto& facts = session.work().facts;
-    // The client would miss the ParameterStatus of a setting that the command undoes.
     if (link.status != 'E' || !facts || !facts->is_multi() || !session.work().items.empty() ||
-        session.record().settings.has_uncommitted() ||
         !lacks_statements(session.record(), session.work(), link))
         return {};
     const auto& first = facts->first();
@@ -188,7 +186,17 @@ task<bool> prepare_missing(failure_access session, server_link& link)
 task<bool> replay_statements(failure_access session, server_link& link)
 {
     const auto recovery = recovery_for(session, link);
-    if (!recovery.empty() && !co_await run_internal(session, link, recovery)) co_return true;
+    if (!recovery.empty()) {
+        // The command undoes settings in place of the client's own.
+        session.work().own.reports_parameters = true;
+        const bool has_recovered = co_await run_internal(session, link, recovery);
+        session.work().own.reports_parameters = false;
+        if (!has_recovered) co_return true;
+        if (const auto& first = session.work().facts->first(); ends_transaction(first))
+            session.record().settings.rolled_back();
+        else
+            session.record().settings.completed(first, recovery, true);
+    }
     const bool is_served = co_await prepare_missing(session, link);
     if (!recovery.empty() && !link.is_broken() && !session.client().is_over()) {
         (void)co_await run_internal(session, link,

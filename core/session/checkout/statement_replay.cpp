@@ -128,6 +128,8 @@ void replay_statement(analysis_access session, server_link& link,
 {
     auto& out = session.home().replies;
     const auto& name = statement.link_name();
+    const bool begins_transaction = session.transaction().status() == 'I' &&
+                                    !link.ledger.awaits_sync() && !session.work().pipeline;
     if (!name.empty() && link.statements.contains(name)) {
         out.close_statement(name);
         link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
@@ -142,6 +144,12 @@ void replay_statement(analysis_access session, server_link& link,
                        true);
     for (const auto& each : switching.restore)
         append_internal_statement(session.home(), link, each, replay_tag);
+    // A procedure can commit only as the first statement of its transaction.
+    if (begins_transaction && !switching.apply.empty() && statement.facts &&
+        statement.facts->first().kind == statement_kind::call) {
+        for (const auto* const each : {"BEGIN", "COMMIT"})
+            append_internal_statement(session.home(), link, each, replay_tag);
+    }
     send_buffered(session.home(), link);
     link.statements[name] = placed_statement::replayed(statement);
 }

@@ -116,18 +116,24 @@ void abandon_request(refusal_access session)
 
 bool refuses_statements(client& client, const session_record& record)
 {
-    const auto limit = static_cast<std::size_t>(client.settings->prepared_statement_size_max);
-    constexpr std::size_t exempt_divisor = 100;  // a client with under 1% of the limit is spared
-    if (prepared_statements::total_size() <= limit ||
-        record.prepared.size() <= limit / exempt_divisor)
-        return false;
-    client.send_fatal(
-        {.sqlstate = "53200",
-         .message = "out of memory",
-         .detail = fmt::format("The prepared statements of all clients exceed "
-                               "prepared_statement_size_max; those of this client use {} kB.",
-                               record.prepared.size() / 1024)});
-    return true;
+    const auto exceeds = [&client](std::string_view parameter, std::int64_t setting,
+                                   std::size_t total, std::size_t own) {
+        const auto limit = static_cast<std::size_t>(setting);
+        constexpr std::size_t exempt_divisor =
+            100;  // a client with under 1% of the limit is spared
+        if (limit == 0 || total <= limit || own <= limit / exempt_divisor) return false;
+        client.send_fatal({.sqlstate = "53200",
+                           .message = "out of memory",
+                           .detail = fmt::format("The prepared statements of all clients exceed "
+                                                 "{}; those of this client use {} kB.",
+                                                 parameter, own / 1024)});
+        return true;
+    };
+    const auto& settings = *client.settings;
+    return exceeds("prepared_statement_size_max", settings.prepared_statement_size_max,
+                   prepared_statements::total_size(), record.prepared.size()) ||
+           exceeds("prepared_statement_memory_max", settings.prepared_statement_memory_max,
+                   statement_memory::total_bytes(), record.prepared.memory());
 }
 
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
@@ -147,7 +153,10 @@ void report_shutdown(refusal_access session)
         has_queued(session.work()) && session.work().pipeline->has_writes();
     const bool is_in_doubt = (session.record().tracker.unit_may_commit() || has_queued_writes) &&
                              !is_terminated_by_sql(session.work());
-    session.client().send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
+    auto error = is_in_doubt ? shutting_down_in_doubt : shutting_down;
+    if (const auto reason = session.client().end_reason(); !reason.empty())
+        error.detail.append(error.detail.empty() ? "" : " ").append(reason);
+    session.client().send_fatal(error);
 }
 
 request_outcome refuse_request(refusal_access session, const unit& request)

@@ -18,7 +18,7 @@ void roll_back_open_segments(refusal_access session);
 /// Undoes a partly sent request, and drops the rest up to the Sync. The client has the error.
 void abandon_request(refusal_access session);
 
-/// Enforces prepared_statement_size_max. PostgreSQL has no such limit, but here one client could
+/// Enforces the limits for prepared statements. PostgreSQL has none, but here one client could
 /// exhaust the memory of all. Returns true if the client has received a FATAL error.
 bool refuses_statements(client& client, const session_record& record);
 /// Returns the error for lost session state, which the client would otherwise not notice.

@@ -170,6 +170,15 @@ public:
     /// Sets is_ending, and interrupts the current or next wait. Reply handlers must end a session
     /// this way, because their callers may go on to wait for a reply that never comes.
     void terminate();
+    /// Sets the detail of the error with which an administrator's action ends the session.
+    void explain_end(const std::string& reason)
+    {
+        end_reason_ = std::make_unique<const std::string>(reason);
+    }
+    std::string_view end_reason() const
+    {
+        return end_reason_ ? std::string_view{*end_reason_} : "";
+    }
 
     /// Returns true if the running scoped_timeout, or the idle limit, has expired.
     bool is_timed_out() const { return timeout_.has_passed(); }
@@ -293,6 +302,7 @@ private:
     std::unique_ptr<application_names> names_;   // null if both equal the pool's application_name
     std::unique_ptr<std::string> held_notices_;  // null if no notice is waiting
     std::unique_ptr<protocol::pg_error> refusal_;
+    std::unique_ptr<const std::string> end_reason_;
     mutable database_catalog* catalog_ = nullptr;  // null until first used
     runtime::deadline timeout_;
 };

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/worker.hpp"
+#include "core/session/parts/request_memory.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -75,11 +76,13 @@ private:
         capacity_ = static_cast<std::uint32_t>(wanted);
         end_ = static_cast<std::uint32_t>(present);
         is_own_ = true;
+        request_memory::add(capacity_);
     }
     void give_back()
     {
         if (is_own_) {
             data_.reset();
+            request_memory::release(capacity_);
         } else {
             home_.return_buffer(std::move(data_));
         }

@@ -16,7 +16,7 @@ namespace pgtorii::core {
 inline constexpr std::uint32_t internal_tag = 0xffff'ffff;
 /// Tags state that is replayed just before a message needs it. The client receives its errors.
 inline constexpr std::uint32_t replay_tag = 0xffff'fffe;
-/// Marks a deferred BEGIN. If that fails, the connection counts as lost.
+/// Marks a deferred BEGIN or an inline reset. If that fails, the connection counts as lost.
 inline constexpr std::uint32_t begin_tag = 0xffff'fffd;
 /// Tags the transaction ID query that resolve_commits sends before a commit. The client receives
 /// its errors.

@@ -113,11 +113,29 @@ task<std::unique_ptr<server_link>> lease::make_connection(int node)
     }
 }
 
+/// Moves the session to a pool of its family that has other defaults.
+void lease::join_pool(std::shared_ptr<pool> other)
+{
+    const std::string application_name{client_.application_name()};
+    client_.join(std::move(other), std::string{client_.startup_application_name()});
+    if (!client_.is_logged_in) return;
+    client_.set_application_name(application_name);
+    auto& joined = *client_.pool;
+    const auto role = cluster_->links.role_name_of(joined);
+    if (!role.empty() && joined.login.begin_watch())
+        cluster_->watch_role(client_.pool, {role, joined.database}, joined.role_oid);
+}
+
 task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_settings)
 {
     always_assert(!connection_to(node));
     opening outcome;
     std::unique_ptr<server_link> idle_connection;
+    if (node == cluster_->view->primary && client_.is_logged_in &&
+        !cluster_->links.has_parked(*client_.pool, node)) {
+        if (auto successor = cluster_->links.successor_of(*client_.pool))
+            join_pool(std::move(successor));
+    }
     if (!must_be_unused) {
         bool was_skipped = false;
         idle_connection =
@@ -234,8 +252,7 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
         outcome = co_await connect_and_log_in(
             link, relay, limit, uses_timer && !client_.has_timeout() ? &timeout : nullptr);
     }
-    if (link.home() != client_.pool)
-        client_.join(link.home(), std::string{client_.startup_application_name()});
+    if (link.home() != client_.pool) join_pool(link.home());
     if (uses_timer && client_.is_timed_out()) {
         outcome.what = opening::outcome::unreachable;
         outcome.error.message = "timeout";

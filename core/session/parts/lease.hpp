@@ -308,6 +308,7 @@ private:
     bool is_paused() const;
     void adopt_connection(std::unique_ptr<server_link> link);
     void note_checked_out(server_link& link);
+    void join_pool(std::shared_ptr<pool> other);
     runtime::task<opening> connect_and_log_in(server_link& link, const challenge_relay& relay,
                                               std::chrono::milliseconds limit,
                                               scoped_timeout* login_timeout);

@@ -2,6 +2,7 @@
 
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/read/admission.hpp"
 #include "protocol/message.hpp"
 
 #include <chrono>
@@ -28,6 +29,9 @@ unit read_request(input_access session)
         switch (next.what) {
         case serve: return next.found;
         case wait:
+            if (next.bytes > runtime::worker::buffer_bytes &&
+                must_await_admission(session, next.bytes)) [[unlikely]]
+                return {.type = unit::kind::over_budget, .bytes = next.bytes};
             if (!client.read_more(next.bytes)) return {};
             break;
         case drop: client.input.consume(next.bytes); break;

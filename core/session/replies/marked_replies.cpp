@@ -46,6 +46,15 @@ bool take_marked_reply(reply_access session, server_link& link, std::span<const 
     const bool is_end = type == 'Z' && !reply.swallowed;
     if (parameter.empty() && !is_end) return false;
 
+    // A Query that writes rows is described only once it has run.
+    const bool is_only_described =
+        work.held_results.starts_with('T') &&
+        protocol::peek_header(std::as_bytes(std::span{work.held_results}))->total() ==
+            work.held_results.size();
+    if (type == 'E' && reply.tag == converted_tag && is_only_described &&
+        (routing::writes_rows(work.facts->first()) || work.facts->first().has_modifying_with))
+        work.held_results.clear();
+
     // For a Query, CommandComplete follows the commit. Notices of the commit precede it, and an
     // error replaces it.
     const bool is_query = work.now.is_query() && !work.now.has_embedded_query;

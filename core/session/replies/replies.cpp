@@ -154,7 +154,8 @@ bool on_application_name(client& client, const lease& lease, unit_at_work& work,
                          std::string_view value, const protocol::step& reply)
 {
     link.application_name = value;
-    if (work.own.is_at_work || &link != lease.main_connection()) return false;
+    if ((work.own.is_at_work && !work.own.reports_parameters) || &link != lease.main_connection())
+        return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;
     if (new_name == client.application_name()) return false;
@@ -203,7 +204,8 @@ bool on_parameter(reply_access session, server_link& link, std::span<const std::
     // At any Sync, even an internal one, the server reports changes made by the client's
     // statements.
     const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
-    if (session.work().own.is_at_work || is_internal_reply) return false;
+    const auto& own = session.work().own;
+    if ((own.is_at_work || is_internal_reply) && !own.reports_parameters) return false;
     session.client().note_parameter(parameter->name, parameter->value);
     session.transaction().require_primary();  // it reports the setting at transaction end
     session.work().commit.has_reported_parameter = true;

@@ -151,8 +151,10 @@ bool has_run_nothing(inspection_access session, const protocol::error_fields& fi
                      const protocol::step& reply)
 {
     const auto& work = session.work();
-    if (session.transaction().status() != 'I' || !session.record().tracker.unit_is_single() ||
-        !fields.position || fields.context || !fields.sqlstate.value_or("").starts_with("42"))
+    const bool is_alone = session.transaction().status() == 'I';
+    if ((!is_alone && (!work.facts || work.facts->is_parsed)) ||
+        !session.record().tracker.unit_is_single() || !fields.position || fields.context ||
+        !fields.sqlstate.value_or("").starts_with("42"))
         return false;
     if (reply.kind == protocol::expected_kind::query)
         return !work.now.has_embedded_query && work.now.statement_index == 0;
@@ -161,6 +163,15 @@ bool has_run_nothing(inspection_access session, const protocol::error_fields& fi
            std::ranges::count(work.items, 'P', &request_message::type) == 1 &&
            work.items.front().type == 'P' &&
            std::ranges::count(work.items, 'E', &request_message::type) == 1;
+}
+
+const routing::statement_facts* failed_statement(unit_at_work& work, const protocol::step& reply)
+{
+    if (reply.kind == protocol::expected_kind::query)
+        return work.facts ? &work.facts->first() : nullptr;
+    const auto* const run =
+        reply.kind == protocol::expected_kind::execute ? work.executes.find(reply.tag) : nullptr;
+    return run && *run && (*run)->facts ? &(*run)->facts->first() : nullptr;
 }
 
 /// Returns true if the error rolls back a Query that consists of one DDL statement. Other
@@ -220,9 +231,14 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
     }
     if (has_run_nothing(session, fields, reply)) {
         withdraw_effects(session, link);
-        if (session.caching().writes) session.caching().writes->cancel();
+        if (session.caching().writes && session.transaction().status() == 'I')
+            session.caching().writes->cancel();
     } else if (rolls_back_ddl(session, code, reply)) {
         withdraw_ddl(session);
+    } else if (const auto* const failed =
+                   fields.context ? failed_statement(work, reply) : nullptr) {
+        pin_for_unparsed_text(session, link,
+                              *failed);  // its code may have committed before the error
     }
     work.now.fail();
     session.client().note_error(code);

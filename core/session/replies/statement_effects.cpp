@@ -156,6 +156,7 @@ void apply_effects(reply_access session, server_link& link, const routing::state
     record.tracker.completed(facts, tag);
     work.reads.completed(facts);
     pin_for_completed(session, link, facts, makes_state);
+    pin_for_unparsed_text(session, link, facts);
     if (facts.change != routing::setting_change::none)
         note_setting(session, facts.change, facts.name);
     record.settings.completed(facts, text, true);

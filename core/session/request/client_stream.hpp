@@ -14,7 +14,16 @@ namespace pgtorii::core {
 
 /// A client's request: a Query, a FunctionCall, or extended-protocol messages up to a Sync.
 struct unit {
-    enum class kind : std::uint8_t { none, query, extended, function_call, terminate, broken };
+    enum class kind : std::uint8_t {
+        none,
+        query,
+        extended,
+        function_call,
+        terminate,
+        broken,
+        over_budget,  ///< A long request must stay unread for now; `bytes` of buffer are needed
+                      ///< next.
+    };
     kind type = kind::none;
     /// The length of the part that is in the input buffer.
     std::size_t bytes = 0;
@@ -76,6 +85,11 @@ public:
     /// without the rest of the request.
     void note_client_pause(bool has_client_paused) { has_client_paused_ = has_client_paused; }
 
+    /// Says how the wait of a request for request_memory_max has ended; see read/admission.hpp.
+    enum class admission : std::uint8_t { none, has_slot, timed_out, queue_full, canceled };
+    void admit(admission how) { admission_ = how; }
+    admission admitted() const { return admission_; }
+
     /// Discards the next `bytes` of input.
     void drop(std::size_t bytes)
     {
@@ -134,6 +148,7 @@ private:
     bool has_inserted_sync_ = false;
     /// The client has stopped sending in the middle of a request.
     bool has_client_paused_ = false;
+    admission admission_ = admission::none;
 };
 
 }  // namespace pgtorii::core

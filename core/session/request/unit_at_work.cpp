@@ -27,7 +27,7 @@ void clear_list(std::vector<Value>& list)
 void clear_text(std::string& text)
 {
     if (text.capacity() > kept_bytes_max) {
-        text = {};
+        std::string{}.swap(text);
     } else {
         text.clear();
     }

@@ -52,9 +52,10 @@ struct unit_route {
 struct own_work {
     bool is_at_work = false;  ///< What the link at work says is ours. Never while somebody waits.
     bool has_failed = false;
-    bool was_wait_canceled = false;  ///< See commit_wait.
-    std::uint64_t shape = 0;         ///< Of what our Describe has told last.
-    std::string value;               ///< First column of the last row.
+    bool reports_parameters = false;  ///< The client receives each ParameterStatus nevertheless.
+    bool was_wait_canceled = false;   ///< See commit_wait.
+    std::uint64_t shape = 0;          ///< Of what our Describe has told last.
+    std::string value;                ///< First column of the last row.
     /// While this is set, it collects the body of each DataRow, however long.
     std::optional<std::vector<std::string>> rows;
     /// Queries that were sent ahead to the primary since the last request, and their values.

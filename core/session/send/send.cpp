@@ -1,6 +1,7 @@
 #include "core/session/send/send.hpp"
 
 #include "core/base/time_limits.hpp"
+#include "core/session/checkout/inline_reset.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_replay.hpp"
@@ -150,6 +151,7 @@ void send_request(send_access session, server_link& link, const unit& request)
     const int main = lease.main_node();
     const bool begins = transaction.is_deferred() && link.node() == main;
     always_assert(!begins || (is_new && work.way.sends_deferred_begin));
+    const bool resets = may_reset_inline(session, request, link);
     if (is_new) begin_sending(session, link, request, bytes);
     if (lacks_application_name(session.client(), link) && link.ledger.is_idle())
         send_internal_query(session.home(), link, application_name_sql(session.client()));
@@ -171,6 +173,7 @@ void send_request(send_access session, server_link& link, const unit& request)
     link.last_request_at = session.home().loop.now();
     link.residue.add(residue::client_requests);
     session.pinning().note_request(link.last_request_at);
+    if (resets) queue_reset(session, link);
     if (begins) queue_begin(session, link);
     if (request.type != unit::kind::query && work.way.is_single_statement)
         record_portal(transaction, work, link.node());
@@ -191,8 +194,8 @@ void send_request(send_access session, server_link& link, const unit& request)
                  (lease.links.size() > 1 && work.portals.has_on_other_nodes(lease.main_node()))));
         }
     }
+    if (begins || resets) (void)link.flush();  // the next read detects a failure
     if (begins) {
-        (void)link.flush();  // the next read detects a failure
         // This request cannot commit, so the next primary may run it if this one is lost. Unknown
         // code may have effects outside its transaction.
         const bool has_code =

@@ -194,11 +194,11 @@ bool begin_pipeline(local_answer_access session, const server_link& link, const 
         current.type == unit::kind::query || (current.has_end && runs_one_statement(work));
     if (!is_single || !current.is_whole || !can_pipeline(session.client(), *work.facts))
         return false;
-    // The client does not expect a deferred BEGIN or a replayed Parse to fail, so nothing is
-    // pipelined after them.
+    // The client does not expect a deferred BEGIN, a reset or a replayed Parse to fail, so nothing
+    // is pipelined after them.
     const bool has_replayed = !replaces_unnamed(work.items) && work.parses.size() > 0;
-    if (work.now.has_sent_deferred_begin || has_replayed || work.retry_buffer.is_retrying() ||
-        session.transaction().status() == 'E')
+    if (work.now.has_sent_deferred_begin || work.now.has_sent_reset || has_replayed ||
+        work.retry_buffer.is_retrying() || session.transaction().status() == 'E')
         return false;
     if (lease.listener() || lease.has_extra_slot() || (cache && cache->shared) ||
         !has_only_own_custom_settings(session, link))

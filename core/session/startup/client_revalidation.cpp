@@ -87,8 +87,9 @@ void client_login::watch_role(const welcome& startup)
         if (name != "session_authorization" || !login_pool.login.begin_watch()) continue;
         // A non-ASCII name is reported in the client's encoding.
         const bool is_ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
-        client_.cluster().watch_role(client_.pool,
-                                     {is_ascii ? value : login_pool.user, login_pool.database},
+        const auto& role = is_ascii ? value : login_pool.user;
+        client_.cluster().links.set_role_name(login_pool, role);
+        client_.cluster().watch_role(client_.pool, {role, login_pool.database},
                                      login_pool.role_oid);
     }
 }

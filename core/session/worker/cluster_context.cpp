@@ -127,10 +127,10 @@ void cluster_context::on_causal_sample()
     for (const auto id : std::exchange(causal_waiters_, {})) home_.wake(id, event_causal);
 }
 
-void cluster_context::end_sessions_of(const pool_set& pools, clock::time_point begun_before)
+void cluster_context::lock_out(const std::vector<lockout_order>& orders)
 {
     home_.for_each_session_in(*this, [&](hosted_session& each) {
-        if (each.is_admitted_to(pools, begun_before)) each.wake(event_end | event_stop);
+        for (const auto& order : orders) each.lock_out(order);
     });
 }
 

@@ -122,7 +122,7 @@ public:
     void add_causal_waiter(std::uint64_t session);
     /// Wakes the sessions that wait for a standby, after new WAL positions have been read.
     void on_causal_sample();
-    void end_sessions_of(const pool_set& pools, clock::time_point begun_before);
+    void lock_out(const std::vector<lockout_order>& orders);
     void end_sessions_of(std::string_view database);
     void signal_session(std::uint32_t pid, session_signal signal);
     /// Ends the idle sessions that delay a switchover or detach of `node` beyond

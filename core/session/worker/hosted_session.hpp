@@ -17,6 +17,8 @@ namespace pgtorii::core {
 class cluster_context;
 struct pool;
 
+struct lockout_order;
+
 /// Lists the events that can wake a session.
 enum session_event : std::uint32_t {
     event_client_in = 1,
@@ -80,9 +82,8 @@ public:
     virtual bool is_busy_since(clock::time_point then) const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;
     virtual bool uses_database(std::string_view database) const = 0;
-    /// Returns true if the session began before `then`, and has logged in to one of these pools.
-    virtual bool is_admitted_to(const std::set<std::shared_ptr<pool>>& pools,
-                                clock::time_point then) const = 0;
+    /// Ends the session if the order applies to it.
+    virtual void lock_out(const lockout_order& order) = 0;
     /// Ends a session that has not logged in, because another client needs its client slot.
     virtual void make_room(bool sends_error) = 0;
 };

@@ -81,6 +81,8 @@ parameters:
   num_init_children: 18
   max_pool: 1
   worker_threads: 2
+  # Ends clients that leak prepared statements. Keep it well below the memory limit.
+  prepared_statement_memory_max: 256MB
   # Balances the transactions of pgjdbc and similar drivers. Use it with causalReads: cluster.
   # load_balance_driver_transactions: true
   # With Patroni, keeps reads off the leader unless no replica is fit.

@@ -39,6 +39,7 @@ data:
     peer_hosts = 'pgtorii-peers'
     pool_mode = 'transaction'
     prefer_lower_delay_standby = on
+    prepared_statement_memory_max = '256MB'
     secret_check_period = 5
     shutdown_timeout = 20
     sr_check_period = 2
@@ -110,7 +111,7 @@ spec:
       labels:
         app.kubernetes.io/name: pgtorii
       annotations:
-        checksum/configuration: "bdd493b245bc38bf57a96c97da01dcb6116d5d8bfd70bb3d3519ffe7c295b2bd"
+        checksum/configuration: "ffe5e9e819abbb8031045cc65c339847acb7b4ff533e83c7b64f7cece5927a71"
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false

@@ -145,12 +145,62 @@ def test_a_session_outlives_its_password_until_it_needs_a_connection(cluster):
             assert_reads_and_writes(clients[user])
             cluster.run(f"ALTER ROLE {user} {change}")
             assert login_sqlstate(gate, user, "one") == "28P01"
-        connect("changed", "two")
         wait_for_role_checks(cluster, 2)
         for user, client in clients.items():
             assert_reads_and_writes(client)
             close_backends(cluster, user)
             assert_session_ends(client.send(wire.query(WRITE)), "28P01")
+
+
+def test_open_sessions_use_the_newest_password_of_their_role(cluster):
+    for mode in ("session", "transaction"):
+        users = (f"rotated_{mode}", f"typed_rotated_{mode}")
+        create_roles(cluster, *users)
+        with proxy_and_connector(cluster, auth_query=AUTH_QUERY, pool_mode=mode) as (gate, connect):
+            for user in users:
+                clients = [connect(user), connect(user)]
+                for old, new in (("one", "two"), ("two", "three")):
+                    cluster.run(f"ALTER ROLE {user} PASSWORD '{new}'")
+                    clients.append(connect(user, new))
+                    close_backends(cluster, user)
+                    for client in clients:
+                        assert_reads_and_writes(client)
+                    assert [login_sqlstate(gate, user, old) for _ in range(2)] == ["28P01"] * 2
+
+
+def test_a_session_gets_no_password_of_another_role_with_its_name(cluster):
+    create_roles(cluster, "replaced")
+    with proxy_and_connector(cluster, auth_query=AUTH_QUERY, role_check_period=0) as (_, connect):
+        old = connect("replaced")
+        close_backends(cluster, "replaced")
+        cluster.run("DROP ROLE replaced; CREATE ROLE replaced LOGIN PASSWORD 'two'")
+        connect("replaced", "two")
+        assert_session_ends(old.send(wire.query(WRITE)), "28P01")
+
+
+def test_a_lockout_gives_its_reason(cluster):
+    create_roles(cluster, "told")
+    with proxy_and_connector(cluster, auth_query=AUTH_QUERY) as (_, connect):
+        client = connect("told")
+        client.query(f"BEGIN; {WRITE}")
+        cluster.run("ALTER ROLE told NOLOGIN")
+        error = client.answer().error
+        assert (error["C"], error["D"]) == ("57P01", 'Role "told" is not permitted to log in.')
+
+
+def test_open_transactions_outlast_a_lockout_for_the_grace_period(cluster):
+    create_roles(cluster, "spared")
+    with proxy_and_connector(cluster, auth_query=AUTH_QUERY, lockout_grace_period="1h") as (gate, connect):
+        idle, committing, lingering = (connect("spared") for _ in range(3))
+        for client in (committing, lingering):
+            client.query(f"BEGIN; {WRITE}")
+        cluster.run("ALTER ROLE spared NOLOGIN")
+        assert_session_ends(idle, "57P01")
+        assert login_sqlstate(gate, "spared", "one") == "28P01"
+        assert committing.query(WRITE).tags and committing.query("COMMIT").tags == ["COMMIT"]
+        assert_session_ends(committing, "57P01")
+        gate.reload(lockout_grace_period=1)
+        assert_session_ends(lingering, "57P01")
 
 
 def test_a_password_that_only_servers_verify_is_verified_once_a_second(cluster):
@@ -167,7 +217,7 @@ def test_a_password_that_only_servers_verify_is_verified_once_a_second(cluster):
         time.sleep(1)
         assert set(threads.map(lambda _: login_sqlstate(gate, "typed", "one"), range(8))) == {"28P01"}
         close_backends(cluster, "typed")
-        assert_session_ends(client.send(wire.query(WRITE)), "28P01")
+        assert_reads_and_writes(client)
 
 
 def test_logins_use_the_cache_while_auth_query_hangs_or_fails(cluster):

@@ -140,8 +140,52 @@ def test_direct_changes_reach_new_sessions(cluster):
                 assert session_states(old) == before
 
 
-def test_a_session_ends_if_a_new_connection_would_differ(cluster):
-    changes = ("ALTER ROLE {0} SET app.tenant = 'a'", "ALTER ROLE {0} SET session_replication_role = replica",
+def test_a_default_that_cannot_be_restored_takes_its_new_value(cluster):
+    """The other defaults stay, and so does the session's application_name."""
+    long_value = "x" * 10_000
+    cases = ((None, "app.tenant = 'a'", "a"), (None, "hnsw.ef_search = 100", "100"),
+             (None, "pg_trgm.similarity_threshold = 0.5", "0.5"), (None, "lo_compat_privileges = on", "on"),
+             ("max_stack_depth = '1MB'", "max_stack_depth = '500kB'", "500kB"),
+             (f"app.long = '{long_value}'", "app.long = 'short'", "short"))
+    for gate in proxy_per_pool_mode(cluster):
+        with gate:
+            for before, after, value in cases:
+                user = new_user(cluster, "search_path = one", *filter(None, [before]))
+                with gate.wire(user=user) as old, gate.wire(user=user) as other:
+                    assert old.query("SET application_name = renamed").tags == ["SET"]
+                    cluster.run(f"ALTER ROLE {user} SET {after}; ALTER ROLE {user} SET search_path = two")
+                    end_connections(cluster, user)
+                    sql = f"SELECT v || ' ' || current_setting('{after.split()[0]}') FROM t"
+                    for client in (old, other):
+                        assert client.query(ON_PRIMARY + sql).one == f"one {value}", after
+                        assert client.query("DISCARD PLANS").tags and session_states(client, sql) == {f"one {value}"}
+                    assert old.query("SHOW application_name").one == "renamed"
+
+
+def test_a_default_that_was_taken_over_does_not_outlive_its_removal_for_new_sessions(cluster):
+    for gate in proxy_per_pool_mode(cluster):
+        user = new_user(cluster)
+        with gate, gate.wire(user=user) as old:
+            run_as_new_client(gate, f"ALTER ROLE {user} SET app.tenant = 'a'")
+            end_connections(cluster, user)
+            assert old.query(ON_PRIMARY + "SHOW app.tenant").one == "a"
+            run_as_new_client(gate, f"ALTER ROLE {user} RESET app.tenant")
+            for _ in range(3):
+                assert login_states(gate, user) == direct_state(cluster, user)
+
+
+def test_a_lockout_reaches_a_session_that_has_taken_a_new_default(cluster):
+    user = new_user(cluster, "search_path = one")
+    with Gate(cluster, pool_mode="transaction") as gate, gate.wire(user=user) as old:
+        cluster.run(f"ALTER ROLE {user} SET app.tenant = 'a'; ALTER ROLE {user} SET search_path = two")
+        end_connections(cluster, user)
+        assert old.query(ON_PRIMARY + "SHOW app.tenant").one == "a"
+        cluster.run(f"ALTER ROLE {user} NOLOGIN")
+        assert old.answer().error["C"] == "57P01"
+
+
+def test_a_session_ends_if_a_new_connection_would_have_another_role(cluster):
+    changes = ("ALTER ROLE {0} SET session_replication_role = replica",
                "ALTER ROLE {0} RENAME TO {0}_old; CREATE ROLE {0} LOGIN")
     for gate in proxy_per_pool_mode(cluster):
         with gate:
@@ -154,7 +198,7 @@ def test_a_session_ends_if_a_new_connection_would_differ(cluster):
                     assert error and (error["S"], error["C"]) == ("FATAL", "57P01"), change
 
 
-def test_sessions_share_the_connections_that_cannot_be_replaced(cluster):
+def test_sessions_keep_or_take_a_default_that_cannot_be_restored(cluster):
     user = new_user(cluster)
     with Gate(cluster, pool_mode="transaction", worker_threads=2) as gate, contextlib.ExitStack() as stack:
         clients = [stack.enter_context(gate.wire(user=user)) for _ in range(4)]
@@ -162,7 +206,7 @@ def test_sessions_share_the_connections_that_cannot_be_replaced(cluster):
         run_as_new_client(gate, f"ALTER ROLE {user} SET app.tenant = 'a'")
         for client in clients * 2:
             assert login_states(gate, user) == direct_state(cluster, user)
-            assert session_states(client) == before
+            assert session_states(client) <= before | direct_state(cluster, user)
 
 
 def test_a_new_role_does_not_get_the_connections_of_a_former_role_with_its_name(cluster):

@@ -341,3 +341,26 @@ def test_a_missing_unnamed_statement_stays_missing(cluster):
         answer = client.ask(wire.parse("SELECT 1"), wire.bind(), wire.execute(), wire.query("SELECT 2"))
         assert answer.rows == [("1",), ("2",)]
         assert client.ask(run_unnamed).error["C"] == "26000"
+
+
+def test_the_errors_of_a_deferred_transaction_are_those_of_a_direct_connection(cluster):
+    cluster.run("CREATE TABLE counted (i int)")
+    change = wire.parse("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE") + wire.bind() + wire.execute()
+    writing = "WITH w AS (INSERT INTO counted VALUES (1) RETURNING i) TABLE w"
+    scripts = ((wire.query("BEGIN"), wire.bind() + wire.execute() + wire.SYNC),
+               (wire.query("BEGIN"), wire.query("TABLE counted"), change + wire.ask("COMMIT")),
+               (wire.query("BEGIN READ ONLY"), wire.query(writing)),
+               (wire.query("SET default_transaction_read_only = on"), wire.query(writing)))
+
+    def outcomes(client: wire.Wire, script: tuple) -> list:
+        for each in ("BEGIN", "TABLE counted", "COMMIT") * 4:
+            client.query(each)
+        return [(answer.kinds.replace("S", ""), answer.error and answer.error["C"], answer.status)
+                for answer in map(client.ask, script)]
+
+    with Gate(cluster, pool_mode="transaction", memory_cache_enabled="on", resolve_commits="on",
+              causal_reads="cluster") as gate:
+        for script in scripts:
+            with gate.wire() as client, wire.Wire(cluster.primary.port) as direct:
+                direct.log_in(user="postgres", database="postgres")
+                assert outcomes(client, script) == outcomes(direct, script)

@@ -63,6 +63,20 @@ TEST_CASE("A login is repeated until it has the wanted defaults for certain")
         REQUIRE(log_in_with(old, "3", "app.x=a b") == again);
         CHECK(log_in_with(old, "3", "app.x=a b") == accepted);
     }
+    SECTION("a refused default takes its new value if the message names it")
+    {
+        login_attempts open{{.history = history,
+                             .node = 0,
+                             .packet = packet,
+                             .wanted = first.found(),
+                             .accepts_new_values = true},
+                            {}};
+        while (!open.is_restoring()) REQUIRE(log_in_with(open, "2", "app.x=c") == again);
+        const bool is_named = GENERATE(true, false);
+        open.on_refused(is_named ? "keine Berechtigung für Parameter »App.X«" : "app.xy", {});
+        CHECK(log_in_with(open, "2", "app.x=c") == (is_named ? accepted : impossible));
+        CHECK(open.wanted()->values.at("app.x") == (is_named ? "c" : "a b"));
+    }
     SECTION("a refusal is final only while the version stays")
     {
         REQUIRE(log_in_with(old, "2", "app.x=c") == again);

@@ -1,5 +1,6 @@
 #include "core/runtime/loop/worker.hpp"
 
+#include "core/runtime/loop/control_groups.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/runtime/loop/worker_count.hpp"
 #include "test/unit/temporary_directory.hpp"

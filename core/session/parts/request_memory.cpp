@@ -1,0 +1,36 @@
+#include "core/session/parts/request_memory.hpp"
+
+#include "core/runtime/loop/control_groups.hpp"
+
+#include <algorithm>
+#include <sys/resource.h>
+#include <unistd.h>
+
+namespace pgtorii::core {
+
+namespace {
+
+std::size_t default_limit()
+{
+    constexpr std::size_t bytes_max = 256UL * 1024 * 1024;
+    auto available = static_cast<std::size_t>(::sysconf(_SC_PHYS_PAGES)) *
+                     static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    if (const auto limit = runtime::cgroup_memory_limit())
+        available = std::min(available, static_cast<std::size_t>(*limit));
+    for (const auto resource : {RLIMIT_AS, RLIMIT_DATA}) {
+        if (rlimit limit{}; ::getrlimit(resource, &limit) == 0)
+            available = std::min<std::size_t>(available, limit.rlim_cur);
+    }
+    return std::min(available / 4, bytes_max);
+}
+
+}  // namespace
+
+std::size_t request_memory::limit(const config::settings& settings)
+{
+    static const auto automatic = default_limit();
+    return settings.request_memory_max > 0 ? static_cast<std::size_t>(settings.request_memory_max)
+                                           : automatic;
+}
+
+}  // namespace pgtorii::core

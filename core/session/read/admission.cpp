@@ -1,0 +1,78 @@
+#include "core/session/read/admission.hpp"
+
+#include "core/session/parts/request_memory.hpp"
+#include "protocol/message.hpp"
+
+#include <chrono>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// Shorter requests never wait.
+constexpr std::size_t long_request_bytes = 64UL * 1024;
+/// If no memory is released for this long, its holders may be waiting for the same pool slot, or
+/// for clients that have stopped sending.
+constexpr std::chrono::seconds stall_limit{1};
+constexpr std::chrono::milliseconds memory_poll{5};
+
+task<> wait_for_memory(client& client, std::size_t buffer_bytes)
+{
+    auto& loop = client.home.loop;
+    const auto timeout = client.settings->query_wait_timeout;
+    const auto until = timeout.count() > 0 ? loop.now() + timeout : clock::time_point::max();
+    const auto limit = request_memory::limit(*client.settings);
+    auto release_count = request_memory::release_count();
+    auto released_at = loop.now();
+    runtime::deadline pause{client.events, event_pause};
+    while (!client.is_over() && loop.now() < std::min(until, released_at + stall_limit)) {
+        // One request may be larger than the half that is left.
+        const auto used = request_memory::used();
+        if (used + request_memory::cost_of(buffer_bytes) <= limit || used <= limit / 2) break;
+        loop.arm(pause, memory_poll);
+        client.note(co_await client.wait());
+        const auto count = request_memory::release_count();
+        if (std::exchange(release_count, count) != count) released_at = loop.now();
+    }
+}
+
+}  // namespace
+
+bool must_await_admission(input_access session, std::size_t wanted)
+{
+    const auto& client = session.client();
+    if (wanted <= long_request_bytes || wanted <= client.input.capacity() ||
+        session.stream().admitted() != client_stream::admission::none)
+        return false;
+    const bool holds_connection = session.lease().has_slot() || !session.lease().links.empty() ||
+                                  session.transaction().is_open();
+    return !holds_connection && request_memory::used() + request_memory::cost_of(wanted) >
+                                    request_memory::limit(*client.settings) / 2;
+}
+
+task<> admit_request(connection_access session, std::size_t wanted)
+{
+    using admission = client_stream::admission;
+    using outcome = lease::pool_slot_outcome;
+    auto& client = session.client();
+    auto& lease = session.lease();
+    client.begin_request();
+    if (lease.is_blocked_by_pause()) co_await lease.wait_for_resume();
+    auto slot = outcome::missed;
+    if (!client.wants_cancel && !client.is_over()) slot = co_await lease.take_primary_slot(true);
+    // The length of an extended request is not known before its end.
+    if (protocol::peek_header(client.unread())->type != 'Q')
+        wanted = buffered_bytes_max(*client.settings) + statement_bytes_max(*client.settings);
+    co_await wait_for_memory(client, wanted);
+    if (client.is_over()) co_return;
+    (void)client.input.prepare(wanted);
+    session.stream().admit(client.wants_cancel       ? admission::canceled
+                           : slot == outcome::taken  ? admission::has_slot
+                           : slot == outcome::missed ? admission::timed_out
+                                                     : admission::queue_full);
+}
+
+}  // namespace pgtorii::core

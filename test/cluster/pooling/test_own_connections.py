@@ -1,0 +1,46 @@
+"""pgtorii's own connections leave a database that a command needs for itself."""
+
+import itertools
+
+from gate import Gate
+
+STANDBYS = 1
+AUTH_QUERY = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1"
+OWN = {"sr_check_database": "checks", "health_check_database": "checks", "sr_check_period": 60,
+       "health_check_period": 0, "causal_reads": "global"}
+
+
+def prepare(cluster):
+    for database in ("checks", "users"):
+        cluster.run(f"CREATE DATABASE {database}")
+    cluster.run("CREATE TABLE t (i int); CREATE ROLE app LOGIN PASSWORD 'one'; GRANT ALL ON t TO app")
+
+
+def wait_for_connections(cluster, database: str, count: int) -> None:
+    cluster.primary.wait_for_backends(f"datname = '{database}'", count)
+
+
+def test_the_database_of_the_checks_can_be_copied(cluster):
+    for is_direct, has_client in itertools.product((False, True), repeat=2):
+        with Gate(cluster, **OWN) as gate, cluster.primary.session() as direct:
+            if has_client:
+                with gate.wire() as client:
+                    for sql in ("INSERT INTO t VALUES (1)", "TABLE t"):
+                        client.query(sql)
+                wait_for_connections(cluster, "checks", 3)  # for health, lockouts and causal reads
+            with cluster.primary.session() if is_direct else gate.session() as admin:
+                admin.run("CREATE DATABASE copy TEMPLATE checks")
+            direct.run("DROP DATABASE copy")
+            assert gate.nodes()[0]["status"] == "up"
+
+
+def test_the_database_of_auth_query_can_be_renamed_and_dropped(cluster):
+    files = {"pool_hba.conf": "host all postgres all trust\nhost all all all scram-sha-256\n"}
+    with Gate(cluster, **OWN, files=files, enable_pool_hba="on", auth_query=AUTH_QUERY, auth_user="postgres",
+              auth_dbname="users") as gate, cluster.primary.session() as direct:
+        for sql in ("ALTER DATABASE users RENAME TO renamed", "DROP DATABASE users"):
+            with gate.session(user="app", password="one"):
+                wait_for_connections(cluster, "users", 2)
+                direct.run(sql)
+            if "RENAME" in sql:
+                direct.run("ALTER DATABASE renamed RENAME TO users")

@@ -1,0 +1,109 @@
+"""Transaction pooling does not rest on the analysis of statements alone."""
+
+import itertools
+
+import wire
+from gate import Gate
+from wire import SYNC, bind, execute, parse, query
+
+STANDBYS = 0
+ONE_CONNECTION = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1, "worker_threads": 1,
+                  "query_wait_timeout": 10, "catalog_check_interval": 3600000}
+STATE = "SELECT concat_ws('|', current_user, session_user, nullif(current_setting('app.t', true), ''), count(*)) FROM t"
+
+
+def prepare(cluster):
+    cluster.run("CREATE TABLE t (i int, ts timestamptz); CREATE ROLE other; GRANT ALL ON t TO other;"
+                "CREATE PROCEDURE store(ts timestamptz) LANGUAGE plpgsql AS"
+                " $$BEGIN INSERT INTO t VALUES (1, ts); COMMIT; END$$")
+
+
+def define_enter(cluster, body: str) -> None:
+    cluster.run(f"CREATE OR REPLACE FUNCTION enter(t text) RETURNS void LANGUAGE plpgsql AS $$BEGIN {body} END$$")
+
+
+def pins(client: wire.Wire) -> list[tuple]:
+    return client.query("SHOW POOL_PINS").rows
+
+
+def test_replaced_code_leaves_no_setting_to_the_next_client(cluster):
+    bodies = ("PERFORM set_config('app.t', t, false);", "SET ROLE other;", "SET SESSION AUTHORIZATION other;",
+              "SET search_path = nowhere;", "SET default_transaction_read_only = on;")
+    starts = ((), ("BEGIN",), ("SELECT 1 / 0",), ("BEGIN", "SELECT 1", "ROLLBACK"), ("SET work_mem = '5MB'",))
+    for body, form in itertools.product(bodies, (query, wire.ask)):
+        define_enter(cluster, "")
+        with Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as first:
+            first.query("SELECT enter('A')")
+            first.query(STATE)
+            define_enter(cluster, body)
+            for start in starts:
+                with gate.wire() as second:
+                    assert first.query("SELECT enter('A')").error is None
+                    for each in start:
+                        second.ask(form(each))
+                    assert second.ask(form(STATE)).one == "postgres|postgres|0", (body, start)
+                    assert second.ask(form("DELETE FROM t")).error is None, (body, start)
+                    second.query("ROLLBACK")
+
+
+def test_a_text_with_a_syntax_error_pins_nothing(cluster):
+    typos = ("SET app.t = 'O'Neil'", "SET app.user = 'x'", "UPDATE t SET t.i = 1 WHER j = 2", "SET app.t = 1; SELEC")
+    for policy in ("audit", "pin"):
+        with Gate(cluster, **ONE_CONNECTION, pin_unknown_functions=policy) as gate, gate.wire() as other:
+            for typo, form, is_in_block in itertools.product(typos, (query, wire.ask), (False, True)):
+                with gate.wire() as client:
+                    if is_in_block:
+                        client.query("BEGIN")
+                    assert client.ask(form(typo)).error["C"] == "42601"
+                    client.query("ROLLBACK")
+                    assert (other.query("SELECT 1").rows, pins(other)) == ([("1",)], []), (policy, typo, is_in_block)
+
+
+def test_a_text_that_only_the_server_parses_keeps_its_custom_setting(cluster):
+    too_deep = "SELECT " + "(" * 600 + "1" + ")" * 600
+    with Gate(cluster, **ONE_CONNECTION | {"num_init_children": 2}) as gate, gate.wire() as other:
+        for rest in ("", "; COMMIT; SELECT 1 / 0"):
+            with gate.wire() as client:
+                client.query(f"SET app.t = 'A'; {too_deep}{rest}")
+                assert other.query(STATE).one == "postgres|postgres|0"
+                assert client.query(STATE).one == "postgres|postgres|A|0"
+
+
+def test_a_replayed_call_can_commit_and_keeps_its_time_zone(cluster):
+    """On PostgreSQL 18, a statement before it in the same request would make its COMMIT fail."""
+    with Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as client:
+        client.query("SET timezone = 'UTC'")
+        client.ask(parse("CALL store('2020-01-01 12:00')", "p"), SYNC)
+        client.query("SET timezone = 'Asia/Tokyo'")
+        cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend'"
+                                  " AND application_name <> 'harness'")
+        gate.wait_for_primary(0)
+        answer = client.ask(bind(statement="p"), execute(), SYNC)
+        assert (answer.error, answer.tags, answer.notices) == (None, ["CALL"], [])
+        assert client.query("DELETE FROM t RETURNING ts").one == "2020-01-01 21:00:00+09"
+
+
+def test_a_query_that_ends_a_failed_transaction_finds_its_statement_despite_settings(cluster):
+    start = ("SET timezone = 'UTC'", "PREPARE p AS SELECT timestamptz '2020-01-01 12:00'")
+    failing = ("BEGIN", "SET timezone = 'Asia/Tokyo'", "SET application_name = inside", "SAVEPOINT a",
+               "SET timezone = 'Asia/Dubai'", "SAVEPOINT b", "SELECT 1 / 0")
+
+    def outcome(client: wire.Wire, end: str) -> tuple:
+        for each in failing:
+            client.query(each)
+        answer = client.query(f"{end}; EXECUTE p")
+        reported = (client.parameters["TimeZone"], client.parameters["application_name"])
+        client.query("COMMIT")
+        return answer.error, answer.rows, reported, client.query("SHOW timezone").one
+
+    with Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as other:
+        for end in ("ROLLBACK", "ROLLBACK TO a"):
+            with gate.wire(application_name="x") as client, wire.Wire(cluster.primary.port) as direct:
+                direct.log_in(user="postgres", database="postgres", application_name="x")
+                for each in start:
+                    client.query(each)
+                    direct.query(each)
+                with gate.wire(application_name="x") as discarding:
+                    discarding.query("DISCARD ALL")
+                assert outcome(client, end) == outcome(direct, end)
+        assert other.query("SHOW application_name").one != "inside"
