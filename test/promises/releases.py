@@ -20,6 +20,10 @@ LEFT_OUT = {
     "pods": "it builds the release's image, and runs only in test/run long",
     "quickstart": "it tests the release's script ./quickstart",
 }
+# Tests that always skip themselves here.
+NOT_APPLICABLE = {
+    "test_a_watchdog_is_upgraded_one_node_after_the_other",  # needs an earlier program; test/portability has it
+}
 
 
 class Unavailable(Exception):

@@ -3,6 +3,7 @@
 import collections
 
 from allowed import Difference, Key, judge
+from releases import NOT_APPLICABLE
 
 SKIPPED = 77  # the exit status; SKIP_RETURN_CODE in CMakeLists.txt
 TITLES = {
@@ -33,7 +34,8 @@ class Report:
             if key[:2] == (release, module) and key[2] not in results:
                 self._note("gone", key, ["the module has no such test"])
         for test, result in results.items():
-            self._add_test((release, module, test), result)
+            if test not in NOT_APPLICABLE or not result["is_skipped"]:
+                self._add_test((release, module, test), result)
 
     def _add_test(self, key: Key, result: dict) -> None:
         listed = self._listed.get(key, [])

@@ -88,6 +88,8 @@ class Verdicts(unittest.TestCase):
 
     def test_a_skipped_test_proves_nothing(self):
         self.check({"test_one": result(is_skipped=True)}, 77, "0 passed, 0 allowed, 0 gone, 1 skipped")
+        elsewhere = dict.fromkeys(releases.NOT_APPLICABLE, result(is_skipped=True))
+        self.check({"test_one": result(12, 30, 40), **elsewhere}, 0, "1 tests")
 
     def test_a_failure_that_passes_alone_is_flaky(self):
         first = result(7, text="late")["failures"]
