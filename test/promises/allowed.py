@@ -4,7 +4,7 @@ import dataclasses
 import itertools
 import re
 
-CATEGORIES = ("corrected result", "wording", "internal count", "U2", "U4", "U6", "U8", "U9")
+CATEGORIES = ("corrected result", "wording", "internal count", "0.3.0 stands", "U2", "U4", "U6", "U8", "U9")
 PLACES = re.compile(r'(\S+) (test_\w+)\.(test_\w+) (?:(\d+(?:,\d+)*)|"(.+)")')
 
 Key = tuple[str, str, str]  # release, module, test
