@@ -117,11 +117,6 @@ bool answer_without_server(connection_access session, const unit& request)
 
 }  // namespace
 
-bool commits(const routing::statement_facts& statement)
-{
-    return ends_transaction(statement) && statement.kind != statement_kind::rollback;
-}
-
 bool refuse_work_after_commit(connection_access session, unit& request)
 {
     auto& client = session.client();

@@ -7,9 +7,6 @@ namespace pgtorii::core {
 
 // Handles a transaction that has lost its server and that the client has not ended.
 
-/// Returns true for COMMIT and PREPARE TRANSACTION.
-bool commits(const routing::statement_facts& statement);
-
 /// Reports the loss of a transaction that has been replaced already, if the request is a Query that
 /// would go on after its COMMIT. Returns true if the request has been answered.
 bool refuse_work_after_commit(connection_access session, unit& request);

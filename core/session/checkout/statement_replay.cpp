@@ -4,9 +4,9 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/earlier_snapshot.hpp"
-#include "core/session/checkout/lost_transaction.hpp"
 #include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
+#include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/settings/setting_kinds.hpp"
 

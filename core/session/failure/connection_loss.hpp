@@ -18,6 +18,11 @@ inline bool ends_transaction(const routing::statement_facts& facts)
            facts.kind == routing::statement_kind::rollback ||
            facts.kind == routing::statement_kind::prepare_transaction;
 }
+/// Returns true for COMMIT and PREPARE TRANSACTION.
+inline bool commits(const routing::statement_facts& facts)
+{
+    return ends_transaction(facts) && facts.kind != routing::statement_kind::rollback;
+}
 /// Waits briefly, and returns true if the node fails its health check or rejects connections. The
 /// error alone is ambiguous, because a shutdown and pg_terminate_backend() send the same one.
 runtime::task<bool> is_gone(client& client, lease& lease, int node);
