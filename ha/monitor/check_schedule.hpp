@@ -26,6 +26,9 @@ public:
         return is_reported_ ? std::min(begun_ + report_interval, by_pause) : by_pause;
     }
 
+    /// Returns true if only the end of the pause makes the next probe due.
+    bool is_routine() const { return !is_reported_ && wanted_ <= begun_; }
+
     /// A session has seen trouble. One that comes during a look asks for another one: that look may
     /// have begun before.
     void on_report() { is_reported_ = true; }

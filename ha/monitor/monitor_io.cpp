@@ -70,7 +70,8 @@ struct monitor::watcher {
     clock::time_point reusable_until{};
     // PostgreSQL waits 5 s for the other connections to a database.
     static constexpr std::chrono::seconds lock_check_period{2};
-    clock::time_point lock_check_at = clock::now() + lock_check_period;
+    clock::time_point locks_checked_at =
+        clock::now();             // in the future while the server refuses that
     bool session_failed = false;  // since the last probe began
     bool session_saw_shutdown = false;
     unsigned unsupported = 0;  // see observation
@@ -313,15 +314,21 @@ runtime::awaitable<void> monitor::until_due(watcher& at)
             const bool is_off = at.what != look_for::role && !pause;
             if (!is_off) due = at.schedule.due(pause);
         }
-        if (due <= clock::now()) co_return;
-        if (at.kept && at.config.id == view()->primary && !state_.decided().plan.is_switchover) {
-            if (at.lock_check_at <= clock::now()) {
+        const auto now = clock::now();
+        auto wake_at = due;
+        if (at.kept && at.config.id == view()->primary && !state_.decided().plan.is_switchover &&
+            (due > now || at.schedule.is_routine())) {
+            // A probe gives up this connection, and its login would wait for the lock.
+            const clock::duration pause =
+                due > now ? watcher::lock_check_period : check_schedule::report_interval;
+            if (at.locks_checked_at + pause <= now) {
                 co_await leave_locked_databases(at);
                 continue;
             }
-            due = std::min(due, at.lock_check_at);
+            wake_at = std::min(due, at.locks_checked_at + pause);
         }
-        at.wake.expires_at(due);
+        if (due <= now) co_return;
+        at.wake.expires_at(wake_at);
         const auto woken = co_await at.wake.async_wait(runtime::tuple_token);
         static_cast<void>(woken);
     }
@@ -408,13 +415,13 @@ runtime::awaitable<void> monitor::leave_locked_databases(watcher& at)
 {
     // The next probe waits meanwhile.
     constexpr std::chrono::milliseconds answer_limit{500};
-    constexpr std::chrono::seconds return_delay{10};
     const auto kept = std::exchange(at.kept, nullptr);
     const auto talk = at.kept_talk;
     const int node = at.config.id;
     const auto failure = co_await find_locked_databases(*kept, *talk, clock::now() + answer_limit);
     const bool is_refused = !failure && !talk->refusal().empty();  // do not fill the server's log
-    at.lock_check_at = clock::now() + (is_refused ? unsupported_pause : watcher::lock_check_period);
+    at.locks_checked_at = clock::now();
+    if (is_refused) at.locks_checked_at += unsupported_pause;
     if (tasks_.is_stopped() || !is_backend(at.config, state_.config())) co_return disconnect(*kept);
     const auto& locked = talk->locked_databases();
     for (const auto& database : locked) leave_(node, database);
@@ -426,7 +433,7 @@ runtime::awaitable<void> monitor::leave_locked_databases(watcher& at)
     if (failure && failure != errc::check_late)
         on_lost(node);
     else
-        at.schedule.want(clock::now() + (failure ? watcher::lock_check_period : return_delay));
+        at.schedule.want(clock::now() + watcher::lock_check_period);
 }
 
 void monitor::kick(int node, trouble why)

@@ -90,7 +90,8 @@ struct writes_entry {
 struct function_entry {
     unsigned declared_effects = 0;  ///< The effects implied by its volatility.
     bool is_immutable = false;
-    std::string user;  ///< The owner, if it is SECURITY DEFINER.
+    bool is_compiled = false;  ///< It is written in C.
+    std::string user;          ///< The owner, if it is SECURITY DEFINER.
     std::optional<std::string> search_path;
     std::vector<oid> arguments;          ///< The argument types, including OUT arguments.
     std::vector<oid> support_functions;  ///< The support functions of an aggregate.

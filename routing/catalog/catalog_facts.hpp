@@ -95,6 +95,8 @@ struct catalog_facts {
     bool computes_setting_name = false;
     bool computes_local_name = false;  ///< Likewise, for its transaction only.
     bool code_may_read_setting = true;
+    /// A function of users that is not written in C may run, however harmless its source is.
+    bool has_replaceable_code = false;
     /// An IMMUTABLE function reads a setting or the role, which becomes a constant in cached plans.
     bool folds_settings = false;
     bool is_catalog_hidden = false;    ///< The session's role must not learn any of this.

@@ -197,7 +197,8 @@ std::size_t read_rows(row_list rows, oid object, function_entry& out)
             }
         }
         if (row.what != "source") continue;
-        if (row.name == "c" || row.name == "internal")
+        out.is_compiled = row.name == "c" || row.name == "internal";
+        if (out.is_compiled)
             out.code.effects |= effects_of_c_function(row.text, name, volatility);
         else
             add_function_body(row.name, row.text, out.code);

@@ -297,6 +297,7 @@ void code_walk::visit_function(const object_visit& visit)
     add_effects(declared, context);
     if (visit.object < first_user_oid) return;
     has_user_function_ = true;
+    facts_.has_replaceable_code |= !function->is_compiled;
     if ((function->declared_effects & effect::is_volatile) != 0 && context.from != origin::write &&
         !context.is_coercion)
         note_user_code(context);

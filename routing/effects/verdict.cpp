@@ -405,6 +405,7 @@ void verdict::add(const verdict& more)
     doubt = std::max(doubt, more.doubt);
     touches_data |= more.touches_data;
     runs_code |= more.runs_code;
+    has_replaceable_code |= more.has_replaceable_code;
     only_reads &= more.only_reads;
     may_write_unlogged |= more.may_write_unlogged;
     tables.insert(tables.end(), more.tables.begin(), more.tables.end());
@@ -432,6 +433,7 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
 {
     auto all = verdict::harmless();
     if (catalog) {
+        all.has_replaceable_code = catalog->has_replaceable_code;
         all.tables = catalog->tables;
         all.written = catalog->written_tables;
         all.temporary = catalog->temporary_tables;

@@ -75,6 +75,7 @@ struct verdict {
     bool touches_data = true;
     /// The statement runs user code, analyzed or not, that may write or leave session state.
     bool runs_code = false;
+    bool has_replaceable_code = false;  ///< See catalog_facts.
     /// The statement does not write, notify, request a lock or open a cursor. It may change
     /// settings.
     bool only_reads = false;

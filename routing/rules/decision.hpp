@@ -150,6 +150,11 @@ inline bool is_plain_read(const query_facts& facts, const catalog_facts* catalog
     return facts.is_plain_read && !facts.matches_query_pattern && catalog != nullptr &&
            is_plain(*catalog);
 }
+/// The same, even if these facts are outdated because a function has been replaced.
+inline bool is_read_without_code(const query_facts& facts, const catalog_facts* catalog)
+{
+    return is_plain_read(facts, catalog) && !catalog->has_replaceable_code;
+}
 
 /// Returns true if the statement may depend on now(), which differs between servers.
 bool reads_transaction_time(const query_facts& facts, const session_traits& session);

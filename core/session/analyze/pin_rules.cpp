@@ -253,7 +253,7 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
         if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
     }
     // The code may have been replaced since its analysis.
-    if (found.runs_code) link.residue.add(residue::hidden_settings);
+    if (found.runs_code || found.has_replaceable_code) link.residue.add(residue::hidden_settings);
     const bool pins_code =
         session.lease().shares_connections() &&
         session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;

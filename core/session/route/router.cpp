@@ -128,7 +128,7 @@ routing::decision decide_route(routing_access session, const routing::query_fact
     if (is_deallocate) return {target::local, routing::reason::local_command};
     const auto traits = traits_for(session, facts, sql, prepared, is_extended);
     session.work().way.plain_read =
-        routing::is_plain_read(*facts, traits.catalog) ? facts.get() : nullptr;
+        routing::is_read_without_code(*facts, traits.catalog) ? facts.get() : nullptr;
     const auto decided =
         routing::decide(*facts, traits, *session.cluster().view, *session.client().rules());
     if (decided.reason == reason::not_replayed)

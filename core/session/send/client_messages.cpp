@@ -246,11 +246,11 @@ void note_sent(send_access session, server_link& link, const routing::query_fact
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
     if (session.client().settings->load_balance_driver_transactions)
         note_tables(session, facts, is_main);
-    const bool is_plain =
-        facts->is_plain_read && !session.cluster().cache &&
-        !session.effects().facts_may_be_stale() &&
-        (facts.get() == work.way.plain_read ||
-         (!work.pipeline && routing::is_plain_read(*facts, catalog_of(session, facts, nullptr))));
+    const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
+                          !session.effects().facts_may_be_stale() &&
+                          (facts.get() == work.way.plain_read ||
+                           (!work.pipeline && routing::is_read_without_code(
+                                                  *facts, catalog_of(session, facts, nullptr))));
     if (is_plain) {
         session.record().tracker.sent_plain_read(!is_main);
         link.judged_names.add(routing::all_names);

@@ -34,6 +34,19 @@ def test_the_database_of_the_checks_can_be_copied(cluster):
             assert gate.nodes()[0]["status"] == "up"
 
 
+def test_a_frequent_check_does_not_hide_the_command(cluster):
+    """Its login waits for the lock. If it has just begun, the command fails, so a second attempt is allowed."""
+    def copies() -> bool:
+        client.query("INSERT INTO t VALUES (1)")
+        client.query("TABLE t")
+        return client.query("CREATE DATABASE copy TEMPLATE checks").error is None
+
+    with Gate(cluster, **OWN | {"sr_check_period": 1}) as gate, gate.wire() as client:
+        for _ in range(6):
+            assert copies() or copies()
+            client.query("DROP DATABASE copy")
+
+
 def test_the_database_of_auth_query_can_be_renamed_and_dropped(cluster):
     files = {"pool_hba.conf": "host all postgres all trust\nhost all all all scram-sha-256\n"}
     with Gate(cluster, **OWN, files=files, enable_pool_hba="on", auth_query=AUTH_QUERY, auth_user="postgres",

@@ -4,6 +4,7 @@ import itertools
 
 import wire
 from gate import Gate
+from relay import Relay
 from wire import SYNC, bind, execute, parse, query
 
 STANDBYS = 0
@@ -44,6 +45,63 @@ def test_replaced_code_leaves_no_setting_to_the_next_client(cluster):
                     assert second.ask(form(STATE)).one == "postgres|postgres|0", (body, start)
                     assert second.ask(form("DELETE FROM t")).error is None, (body, start)
                     second.query("ROLLBACK")
+
+
+def test_code_that_was_harmless_is_followed_by_a_reset_too(cluster):
+    def define(body: str) -> None:
+        for head, result in (("f() RETURNS int STABLE", "1"), ("on_row() RETURNS trigger", "NEW")):
+            cluster.run(f"CREATE OR REPLACE FUNCTION {head} LANGUAGE plpgsql AS $$BEGIN {body} RETURN {result}; END$$")
+
+    define("")
+    cluster.run("CREATE VIEW v AS SELECT f(); CREATE DOMAIN d AS int CHECK (f() = 1);"
+                "CREATE TABLE defaulted (i int DEFAULT f()); CREATE TABLE checked (i int CHECK (f() = 1));"
+                "CREATE TABLE fired (i int); CREATE CONSTRAINT TRIGGER late AFTER INSERT ON fired INITIALLY DEFERRED"
+                " FOR EACH ROW EXECUTE FUNCTION on_row()")
+    uses = ("SELECT f()", "TABLE v", "SELECT 1::d", "INSERT INTO defaulted DEFAULT VALUES", "COPY (TABLE v) TO STDOUT",
+            "INSERT INTO checked VALUES (1)", "INSERT INTO fired VALUES (1)", "EXPLAIN ANALYZE TABLE v", "EXECUTE p")
+    for use, form in itertools.product(uses, (query, wire.ask)):
+        define("")
+        with Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as first, gate.wire() as second:
+            second.query(STATE)
+            first.query("PREPARE p AS SELECT f()")
+            for body in ("", "PERFORM set_config('app.t', 'A', false);"):
+                define(body)
+                assert first.ask(form(use)).error is None
+            assert second.query(STATE).one == "postgres|postgres|0", use
+
+
+class SpoilingRelay(Relay):
+    """Turns the next occurrence of `spoiled` into a syntax error."""
+
+    spoiled = b""
+
+    def altered(self, data: bytes) -> bytes:
+        if not self.spoiled or self.spoiled not in data:
+            return data
+        spoiled, self.spoiled = self.spoiled, b""
+        return data.replace(spoiled, b"(" * len(spoiled), 1)
+
+
+def test_no_statement_runs_behind_a_reset_that_has_failed(cluster):
+    insert = "INSERT INTO seen VALUES (current_setting('app.t', true))"
+    cluster.run("CREATE TABLE seen (tenant text)")
+    starts = ((), ("SET work_mem = '5MB'",))
+    for spoiled, form, start in itertools.product((b"RESET SESSION", b"RESET ALL"), (query, wire.ask), starts):
+        define_enter(cluster, "")
+        with (SpoilingRelay(target=cluster.primary.port) as relay,
+              Gate(cluster, **ONE_CONNECTION, backend_port0=relay.port) as gate,
+              gate.wire() as first, gate.wire() as second):
+            for each in (*start, insert):
+                second.query(each)
+            first.query("SELECT enter('A')")
+            define_enter(cluster, "PERFORM set_config('app.t', t, false);")
+            first.query("SELECT enter('A')")
+            relay.spoiled = spoiled
+            second.send(form(insert), query("ROLLBACK"), form(insert))
+            for _ in range(3):
+                second.answer()
+            assert not relay.spoiled
+        assert cluster.primary.one("SELECT count(*) FROM seen WHERE tenant = 'A'") == 0, (spoiled, start)
 
 
 def test_a_text_with_a_syntax_error_pins_nothing(cluster):

@@ -128,6 +128,18 @@ TEST_CASE("The CPU limit is the lowest quota of the control group and its ancest
         write("proc/self/cgroup", "0::/");
         CHECK(cgroup_cpu_limit(root) == 8);
     }
+    SECTION("the memory limit is found in the same way")
+    {
+        write("proc/self/mountinfo", "35 24 0:30 / /cg rw - cgroup2 cgroup2 rw\n"
+                                     "36 24 0:31 / /old rw - cgroup cgroup rw,memory");
+        write("proc/self/cgroup", "4:memory:/a\n0::/pod/a");
+        write("cg/pod/a/memory.max", "max");
+        CHECK(!cgroup_memory_limit(root));
+        write("cg/pod/memory.max", "8589934592");
+        CHECK(cgroup_memory_limit(root) == 8589934592);
+        write("old/a/memory.limit_in_bytes", "536870912");
+        CHECK(cgroup_memory_limit(root) == 536870912);
+    }
     SECTION("version 1, of which a container sees only its own group")
     {
         write("proc/self/mountinfo",
