@@ -95,12 +95,12 @@ void note_unknown_state(pinning_access session, server_link& link, doubt cause)
         return;
     link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
                                                  : residue::names_by_code);
+    link.residue.add(residue::hidden_settings);
     if (is_trusted(session.client(), cause)) return;
     session.work().now.is_sole_pin_cause = !session.pinning().is_pinned() &&
                                            !session.effects().search_path_may_differ() &&
                                            !has_unknown_state(session.lease(), session.effects());
     mark_unknown_state(session.lease(), session.effects(), link, cause);
-    link.residue.add(residue::hidden_settings);
     if (!routing::is_unlikely(cause) || cause == doubt::no_facts)
         session.effects().note_private_plans();
     pin_for_unknown_effects(session, cause);
@@ -253,7 +253,7 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
         if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
     }
     // The code may have been replaced since its analysis.
-    if (found.runs_code || found.has_replaceable_code) link.residue.add(residue::hidden_settings);
+    if (found.has_replaceable_code) link.residue.add(residue::hidden_settings);
     const bool pins_code =
         session.lease().shares_connections() &&
         session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;

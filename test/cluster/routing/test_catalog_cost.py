@@ -67,8 +67,19 @@ def check_no_overhead(stage: Stage, definitions: str, *requests: str | tuple) ->
     assert not cost.statements and not cost.connections, cost
 
 
-def test_audit_triggers_add_no_statement(cluster):
-    play(cluster, check_no_overhead, UNCACHED, {"SECURITY DEFINER with a path": (audit_trigger(), WRITE)}, variants={
+def check_only_resets(stage: Stage, definitions: str, *requests: str | tuple) -> None:
+    """A shared connection is reset between the clients, in the round trip of a request."""
+    stage.define(COUNTER_TABLE + definitions)
+    meter = Meter(stage)
+    clients = [stage.client(user="app") for _ in range(2)]
+    cost = meter.steady_cost(lambda: [meter.run(client, *requests, READ) for client in clients], times=3)
+    resets = {"RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL"}
+    assert set(cost.statements) <= (resets if stage.settings.get("pool_mode") == "transaction" else set()), cost
+    assert cost.round_trips <= 3 * len(clients) * len(requests) and not cost.connections, cost
+
+
+def test_audit_triggers_add_no_round_trip(cluster):
+    play(cluster, check_only_resets, UNCACHED, {"SECURITY DEFINER with a path": (audit_trigger(), WRITE)}, variants={
         "a path": (audit_trigger("SET search_path = public"), WRITE),
         "SECURITY DEFINER": (audit_trigger("SECURITY DEFINER"), (WRITE,)),
         "in a transaction": (audit_trigger(), "BEGIN", WRITE, "COMMIT"),
