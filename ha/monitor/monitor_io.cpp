@@ -430,10 +430,14 @@ runtime::awaitable<void> monitor::leave_locked_databases(watcher& at)
         co_return keep_open(at);
     }
     disconnect(*kept);
-    if (failure && failure != errc::check_late)
-        on_lost(node);
-    else
+    // The next login waits for the command, so it is back as early as those of the other
+    // components.
+    if (!failure)
+        at.schedule.want(clock::now());
+    else if (failure == errc::check_late)
         at.schedule.want(clock::now() + watcher::lock_check_period);
+    else
+        on_lost(node);
 }
 
 void monitor::kick(int node, trouble why)

@@ -418,6 +418,7 @@ verdict verdict_of(const statement_facts& statement, const catalog_facts* catalo
 {
     auto found = verdict_by_kind(statement, catalog);
     found.state |= state_of_text(statement);
+    found.has_replaceable_code = catalog && catalog->has_replaceable_code;
     if (statement.utility != utility_kind::none || !statement.has_into) return found;
     // A table is created by an INTO clause nested in EXPLAIN ANALYZE or UNION, so this is DDL.
     found.creates_temporary_code |= statement.creates_temp;
@@ -433,7 +434,6 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
 {
     auto all = verdict::harmless();
     if (catalog) {
-        all.has_replaceable_code = catalog->has_replaceable_code;
         all.tables = catalog->tables;
         all.written = catalog->written_tables;
         all.temporary = catalog->temporary_tables;
