@@ -37,7 +37,7 @@ void release_long_statement(const client& client, session_record& record, unit_a
     };
     if (!unnamed || unnamed->text.size() <= inline_analysis_bytes_max ||
         std::ranges::none_of(work.items, runs_it) ||
-        prepared_statements::total_size() <= request_memory::limit(*client.settings) / 2)
+        prepared_statements::total_size() <= request_memory::statement_text_limit(*client.settings))
         return;
     record.prepared.remove(std::string{});
     record.last_unnamed = nullptr;

@@ -119,8 +119,8 @@ bool refuses_statements(client& client, const session_record& record)
     const auto exceeds = [&client](std::string_view parameter, std::int64_t setting,
                                    std::size_t total, std::size_t own) {
         const auto limit = static_cast<std::size_t>(setting);
-        constexpr std::size_t exempt_divisor =
-            100;  // a client with under 1% of the limit is spared
+        // A client with under 1% of the limit is spared.
+        constexpr std::size_t exempt_divisor = 100;
         if (limit == 0 || total <= limit || own <= limit / exempt_divisor) return false;
         client.send_fatal({.sqlstate = "53200",
                            .message = "out of memory",

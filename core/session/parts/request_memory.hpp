@@ -13,6 +13,9 @@ class request_memory {
 public:
     /// Returns request_memory_max, or the value that its default stands for.
     static std::size_t limit(const config::settings& settings);
+    /// Returns the size of all statement texts above which a long unnamed one is dropped after use.
+    /// A client can notice that, so by default it happens only if the process is short of memory.
+    static std::size_t statement_text_limit(const config::settings& settings);
     /// Returns what a buffer costs, with one copy for the analysis and one for the server.
     static std::size_t cost_of(std::size_t buffer_bytes) { return 3 * buffer_bytes; }
 

@@ -237,8 +237,8 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
         withdraw_ddl(session);
     } else if (const auto* const failed =
                    fields.context ? failed_statement(work, reply) : nullptr) {
-        pin_for_unparsed_text(session, link,
-                              *failed);  // its code may have committed before the error
+        // Its code may have committed before the error.
+        pin_for_unparsed_text(session, link, *failed);
     }
     work.now.fail();
     session.client().note_error(code);
@@ -272,8 +272,8 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
     if (reply.tag == lost_commit_tag) {
         if (const auto lost = session.transaction().take_end())
             report_rollback(session.client(), work, *lost);
-    } else if (code == "25P02" ||
-               code == "3B001") {  // the transaction has failed; no such savepoint
+    } else if (code == "25P02" || code == "3B001") {
+        // The transaction has failed, or has no such savepoint.
         const auto lost = code == "25P02" ? session.transaction().take_unreported_loss()
                                           : session.transaction().report_loss();
         if (lost) report_rollback(session.client(), work, *lost);

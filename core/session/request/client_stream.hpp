@@ -21,8 +21,7 @@ struct unit {
         function_call,
         terminate,
         broken,
-        over_budget,  ///< A long request must stay unread for now; `bytes` of buffer are needed
-                      ///< next.
+        over_budget,  ///< A long request must stay unread until there are `bytes` of buffer.
     };
     kind type = kind::none;
     /// The length of the part that is in the input buffer.
