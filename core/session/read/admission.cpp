@@ -12,12 +12,23 @@ using runtime::task;
 
 namespace {
 
-/// Shorter requests never wait.
-constexpr std::size_t long_request_bytes = 64UL * 1024;
 /// If no memory is released for this long, its holders may be waiting for the same pool slot, or
 /// for clients that have stopped sending.
 constexpr std::chrono::seconds stall_limit{1};
 constexpr std::chrono::milliseconds memory_poll{5};
+
+/// Returns the buffer that an extended request is likely to need. Its length is not known before
+/// its end, but only a Parse can exceed the usual limit.
+std::size_t expected_bytes(std::span<const std::byte> request, const config::settings& settings)
+{
+    const auto usual_max = buffered_bytes_max(settings);
+    while (const auto header = protocol::peek_header(request)) {
+        if (header->type == 'P' && header->total() > usual_max)
+            return usual_max + statement_bytes_max(settings);
+        request = request.subspan(std::min(header->total(), request.size()));
+    }
+    return usual_max;
+}
 
 task<> wait_for_memory(client& client, std::size_t buffer_bytes)
 {
@@ -44,7 +55,7 @@ task<> wait_for_memory(client& client, std::size_t buffer_bytes)
 bool must_await_admission(input_access session, std::size_t wanted)
 {
     const auto& client = session.client();
-    if (wanted <= long_request_bytes || wanted <= client.input.capacity() ||
+    if (wanted <= client.input.capacity() ||
         session.stream().admitted() != client_stream::admission::none)
         return false;
     const bool holds_connection = session.lease().has_slot() || !session.lease().links.empty() ||
@@ -63,9 +74,8 @@ task<> admit_request(connection_access session, std::size_t wanted)
     if (lease.is_blocked_by_pause()) co_await lease.wait_for_resume();
     auto slot = outcome::missed;
     if (!client.wants_cancel && !client.is_over()) slot = co_await lease.take_primary_slot(true);
-    // The length of an extended request is not known before its end.
     if (protocol::peek_header(client.unread())->type != 'Q')
-        wanted = buffered_bytes_max(*client.settings) + statement_bytes_max(*client.settings);
+        wanted = std::max(wanted, expected_bytes(client.unread(), *client.settings));
     co_await wait_for_memory(client, wanted);
     if (client.is_over()) co_return;
     (void)client.input.prepare(wanted);

@@ -10,7 +10,8 @@
 
 namespace pgtorii::core {
 
-/// Returns true if the input buffer may not grow to `wanted` bytes before admit_request().
+/// Returns true if the input buffer may not grow to `wanted` bytes before admit_request(). This
+/// holds for any growth beyond a worker's buffer, or many waiting clients would fill both halves.
 bool must_await_admission(input_access session, std::size_t wanted);
 
 /// Waits for a pool slot and for memory. The session keeps the slot until the request is served. If

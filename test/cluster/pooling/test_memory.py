@@ -47,7 +47,12 @@ class Senders(contextlib.ExitStack):
         for each in self.clients:
             each.socket.settimeout(600)
             each.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 64 * 1024)
-            threading.Thread(target=each.send, args=(request,), daemon=True).start()
+            threading.Thread(target=self._send, args=(each, request), daemon=True).start()
+
+    @staticmethod
+    def _send(client: wire.Wire, request: bytes) -> None:
+        with contextlib.suppress(OSError):  # the test may end before pgtorii has read it
+            client.send(request)
 
 
 def test_waiting_clients_with_long_statements_are_served_within_the_memory(cluster):
@@ -68,6 +73,19 @@ def test_waiting_clients_with_long_statements_are_served_within_the_memory(clust
             print(f"{CLIENT_COUNT} clients: pgtorii has grown by {growth // MB} MB")
             assert gate.sanitizer or growth < (100 if settings else 400) * MB
         assert cluster.primary.one("SELECT count(*) FROM t") == 1000 * CLIENT_COUNT
+
+
+def test_waiting_clients_leave_their_extended_requests_in_the_sockets(cluster):
+    """What they had buffered would count against the clients that get a connection, and stall those."""
+    count = 200
+    pipeline = b"".join(parse(f"SELECT '{'x' * 1000}'") for _ in range(200)) + SYNC
+    for request in (wire.ask(LONG_INSERT), pipeline):
+        with Gate(cluster, **SMALL_POOL, request_memory_max=1, measures_heap=True) as gate, full_pool(gate):
+            before = gate.heap()
+            with Senders(gate, count, request) as senders:
+                for each in senders.clients:
+                    assert each.read().fields()["M"] == "waiting for a server connection"
+                assert before is None or (gate.heap() - before) / count < 48 * 1024
 
 
 def test_an_unread_statement_is_refused_like_any_other(cluster):
