@@ -49,15 +49,18 @@ const prepared_statement* find_changed_result_type(const unit_at_work& work,
 }
 
 /// Returns a statement whose result type must be verified on `link`, or null. That includes a
-/// described statement that `link` lacks, because preparing it again may change its result type.
+/// described statement that `link` lacks, because preparing it again may change its result type,
+/// unless it is one of `failed`.
 const prepared_statement* find_unverified_result_type(session_record& record,
                                                       const unit_at_work& work, server_link& link,
-                                                      const statement_id_list& renewed = {})
+                                                      const statement_id_list& renewed = {},
+                                                      const statement_id_list& failed = {})
 {
     for (const auto& item : work.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
         if (item.statement->is_sql || item.statement->is_cut ||
-            work.names.made(item.statement->name))
+            work.names.made(item.statement->name) ||
+            std::ranges::count(failed, item.statement->id) > 0)
             continue;
         if (lacks_statement(record, link, *item.statement, item.statement->link_name()) &&
             !is_described_in_request(work, item)) {
@@ -65,6 +68,19 @@ const prepared_statement* find_unverified_result_type(session_record& record,
         }
     }
     return find_changed_result_type(work, link, renewed);
+}
+
+/// Returns true if the request can still be sent after `statement` could not be prepared, and owes
+/// the client the results of other statements before the error.
+bool may_fail_in_request(failure_access session, const prepared_statement& statement)
+{
+    const auto& items = session.work().items;
+    const auto first = std::ranges::find_if(items, [&statement](const request_message& item) {
+        return item.type == 'E' || (item.statement && item.statement->id == statement.id);
+    });
+    return session.transaction().status() == 'I' && !session.transaction().is_in_request() &&
+           !statement.name.empty() && first != items.end() && first->type == 'E' &&
+           (!first->statement || first->statement->id != statement.id);
 }
 
 /// Prepares a statement under the client's name for it. With `is_guarded`, a savepoint keeps a
@@ -244,8 +260,9 @@ task<bool> replay_and_describe(failure_access session, server_link& link)
 {
     auto& client = session.client();
     statement_id_list renewed;
-    while (const auto* const wanted =
-               find_unverified_result_type(session.record(), session.work(), link, renewed)) {
+    statement_id_list failed;
+    while (const auto* const wanted = find_unverified_result_type(session.record(), session.work(),
+                                                                  link, renewed, failed)) {
         // Another session may have prepared the statement before the table changed, so prepare it
         // again once before reporting an error.
         const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();
@@ -264,6 +281,11 @@ task<bool> replay_and_describe(failure_access session, server_link& link)
         const bool is_prepared = co_await finish_internal(session, link);
         if (client.is_over()) co_return false;
         if (link.is_broken()) co_return true;
+        if (!is_prepared && may_fail_in_request(session, statement)) {
+            link.statements.erase(statement.link_name());
+            failed.push_back(statement.id);
+            continue;
+        }
         if (!is_prepared) {
             co_await report_replay_failure(session);
             co_return false;
@@ -271,6 +293,7 @@ task<bool> replay_and_describe(failure_access session, server_link& link)
         link.statements[statement.link_name()] =
             placed_statement::replayed(statement, session.work().own.shape);
     }
+    session.work().unpreparable_statements = std::move(failed);
     co_return true;
 }
 

@@ -144,6 +144,14 @@ void replay_statement(analysis_access session, server_link& link,
                        true);
     for (const auto& each : switching.restore)
         append_internal_statement(session.home(), link, each, replay_tag);
+    if (auto& ids = session.work().unpreparable_statements;
+        std::ranges::count(ids, statement.id) > 0) {
+        ids.clear();
+        append_internal_statement(session.home(), link,
+                                  "DO $$BEGIN RAISE 'cached plan must not change result type'"
+                                  " USING ERRCODE = '0A000'; END$$",
+                                  replay_tag);
+    }
     // A procedure can commit only as the first statement of its transaction.
     if (begins_transaction && !switching.apply.empty() && statement.facts &&
         statement.facts->first().kind == statement_kind::call) {

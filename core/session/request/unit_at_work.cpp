@@ -73,6 +73,7 @@ void unit_at_work::clear()
         }
     }
     clear_list(needed_statements);
+    unpreparable_statements.clear();
     portals.clear();
     process_ids.reset();
     pipeline.reset();

@@ -122,6 +122,9 @@ struct unit_at_work {
     place judged_place;
     request_names names;
     std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
+    /// The IDs of statements that could not be prepared before the request. Their result types are
+    /// unverified, so the request must fail where it first uses one.
+    std::vector<std::uint64_t> unpreparable_statements;
 
     clock::time_point transaction_began{};            ///< While there is one.
     std::optional<runtime::deadline> deferral_limit;  ///< Of a BEGIN, ddl_series or keepalive.

@@ -179,6 +179,23 @@ def test_thousands_of_parameters_keep_their_types(cluster):
     play(cluster, run_case, DIRECT | TRANSACTIONS, {"buffered": (3000,), "streamed": (9000,)}, worker_threads=1)
 
 
+def test_a_statement_whose_table_is_gone_fails_at_its_place_in_a_batch(cluster):
+    def run_case(stage: Stage, earlier: str, tags: list[str], sqlstate: str) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v; CREATE TABLE q (v int)")
+        client, other = stage.client(), stage.client()
+        run(client, parse_describe("SELECT v FROM p", "s"), bind_execute("s"))
+        run(other, "DROP TABLE p", "DEALLOCATE ALL")
+        batch = b"".join(wire.parse(each) + wire.bind() + wire.execute() for each in earlier.split("; "))
+        answer = client.ask(batch + bind_execute("s"))
+        assert (answer.tags, answer.error["C"]) == (tags, sqlstate), (answer.tags, answer.error)
+        assert stage.oracle("SELECT count(*) FROM q") == str(tags.count("COMMIT"))
+
+    play(cluster, run_case, DIRECT | ONE_CONNECTION | SESSIONS, {
+        "after a read": ("TABLE q", ["SELECT 0"], "42P01"),
+        "after a commit": ("BEGIN; INSERT INTO q VALUES (1); COMMIT", ["BEGIN", "INSERT 0 1", "COMMIT"], "42P01"),
+        "with a new result type": ("CREATE TABLE p AS SELECT real '1' AS v", ["SELECT 1"], "0A000")})
+
+
 def test_a_changed_result_type_is_reported_on_the_second_server(cluster):
     def run_case(stage: Stage, *describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
