@@ -451,6 +451,9 @@ void note_message_sent(send_access session, server_link& link, const request_mes
         takes_snapshot(item.statement->facts->first())) {
         session.transaction().note_read_elsewhere();
         if (item.type == 'P' || item.type == 'B') session.record().tracker.note_snapshot(true);
+    } else if ((item.type == 'P' || item.type == 'B') && item.statement && item.statement->facts &&
+               item.statement->facts->first().kind == statement_kind::select) {
+        session.record().tracker.note_snapshot(false);
     }
     if (is_on_standby && (item.type == 'B' || item.type == 'E')) {
         if (item.name_bytes == 0)

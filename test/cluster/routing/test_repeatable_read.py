@@ -63,6 +63,15 @@ def test_the_transaction_has_one_snapshot_on_one_standby(cluster):
             assert client.query("COMMIT").tags == ["COMMIT"]
 
 
+def test_a_parse_on_the_primary_takes_the_snapshot(cluster):
+    with gate_of(cluster, load_balance_driver_transactions="on") as gate, gate.wire() as client, gate.wire() as writer:
+        count = client.query(read()).rows[0][1]
+        client.query(BEGIN)
+        client.ask(wire.parse("SELECT pg_catalog.set_config($1, $2, false)"), wire.bind("search_path", None), wire.SYNC)
+        writer.query("INSERT INTO t VALUES (1)")
+        assert client.query(read()).rows[0][1] == count
+
+
 def test_a_driver_may_send_begin_with_the_first_query(cluster):
     with gate_of(cluster, load_balance_driver_transactions="on") as gate, gate.wire() as client:
         used = ports(client.ask(batch(BEGIN, read()))) + ports(client.ask(batch("SAVEPOINT a", read(), "COMMIT")))
