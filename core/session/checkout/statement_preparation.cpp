@@ -1,5 +1,6 @@
 #include "core/session/checkout/statement_preparation.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/connection_loss.hpp"
@@ -153,6 +154,31 @@ std::string recovery_for(analysis_access session, server_link& link)
     return has_savepoint ? fmt::format(R"(ROLLBACK TO "{}")", first.name) : std::string{};
 }
 
+/// Prepares a statement under the name of one that is not needed itself, or cannot be prepared.
+task<> prepare_placeholder(failure_access session, server_link& link, std::string name,
+                           std::string sql)
+{
+    session.home().replies.parse(name, sql);
+    link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
+    send_internal_sync(session.home(), link);
+    if (co_await finish_internal(session, link)) link.statements[name] = {};
+}
+
+/// Returns a statement that fails with this error.
+std::string statement_that_raises(const protocol::pg_error& error)
+{
+    return "DO " +
+           quote_literal(fmt::format("BEGIN RAISE USING ERRCODE = {}, MESSAGE = {}; END",
+                                     quote_literal(error.sqlstate), quote_literal(error.message)));
+}
+
+bool executes(const routing::query_facts& text, const std::string& name)
+{
+    return std::ranges::any_of(text.statements, [&name](const routing::statement_facts& each) {
+        return each.kind == statement_kind::execute && each.name == name;
+    });
+}
+
 task<bool> prepare_missing(failure_access session, server_link& link)
 {
     auto& client = session.client();
@@ -167,12 +193,8 @@ task<bool> prepare_missing(failure_access session, server_link& link)
         if (!replays_all && !lacks_statement(session.record(), link, *each, each->name)) continue;
         close_server_statement(session.home(), link, each->name);
         if (only_names) {
-            // Only the name is needed, and the real statement may no longer be valid, so prepare a
-            // placeholder.
-            session.home().replies.parse(each->name, "ROLLBACK");
-            link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
-            send_internal_sync(session.home(), link);
-            if (co_await finish_internal(session, link)) link.statements[each->name] = {};
+            // The real statement may no longer be valid.
+            co_await prepare_placeholder(session, link, each->name, "ROLLBACK");
             if (client.is_over() || link.is_broken()) co_return true;
             continue;
         }
@@ -186,12 +208,22 @@ task<bool> prepare_missing(failure_access session, server_link& link)
         if (client.is_over() || link.is_broken()) co_return true;
         if (is_prepared) {
             link.statements[each->name] = placed_statement::replayed(*each);
-        } else if (is_guarded) {
+            continue;
+        }
+        const auto& error = session.work().own.error;
+        const bool is_executed = error && facts && executes(*facts, each->name);
+        const auto failing = is_executed ? statement_that_raises(*error) : std::string{};
+        if (is_guarded) {
             (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
             if (client.is_over() || link.is_broken()) co_return true;
-        } else if (is_run && session.transaction().status() != 'E' && session.work().own.error) {
+        } else if (is_run && session.transaction().status() != 'E' && error) {
             co_await report_replay_failure(session);
             co_return false;
+        }
+        // In a Query with several statements, the error belongs at the EXECUTE.
+        if (is_executed && link.status != 'E') {
+            co_await prepare_placeholder(session, link, each->name, failing);
+            if (client.is_over() || link.is_broken()) co_return true;
         }
     }
     co_return true;

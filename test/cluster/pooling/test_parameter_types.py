@@ -196,6 +196,23 @@ def test_a_statement_whose_table_is_gone_fails_at_its_place_in_a_batch(cluster):
         "with a new result type": ("CREATE TABLE p AS SELECT real '1' AS v", ["SELECT 1"], "0A000")})
 
 
+def test_execute_among_other_statements_fails_with_the_error_of_its_statement(cluster):
+    def run_case(stage: Stage, before: str, tags: list[str]) -> None:
+        stage.define("""CREATE TABLE "p'$$" AS SELECT 1999 AS v; CREATE TABLE q (v int)""")
+        client, other = stage.client(), stage.client()
+        run(client, """PREPARE s(int) AS SELECT v + $1 FROM "p'$$" """)
+        run(other, """ALTER TABLE "p'$$" RENAME TO r""", "DEALLOCATE ALL", "PREPARE s AS SELECT 1", "EXECUTE s")
+        answer = client.query(f"{before} EXECUTE s(1); SELECT 1")
+        assert (answer.tags, answer.error["C"]) == (tags, "42P01"), (answer.tags, answer.error)
+        assert answer.error["M"] == """relation "p'$$" does not exist"""
+        run(client, "ROLLBACK")
+        run(other, """ALTER TABLE r RENAME TO "p'$$" """)
+        expect(client, "EXECUTE s(1)", "2000")
+
+    play(cluster, run_case, DIRECT | ONE_CONNECTION, {
+        "first": ("", []), "after a write": ("BEGIN; DELETE FROM q;", ["BEGIN", "DELETE 0"])})
+
+
 def test_a_changed_result_type_is_reported_on_the_second_server(cluster):
     def run_case(stage: Stage, *describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
