@@ -72,6 +72,7 @@ struct monitor::watcher {
     static constexpr std::chrono::seconds lock_check_period{2};
     clock::time_point locks_checked_at =
         clock::now();             // in the future while the server refuses that
+    bool lacks_database = false;  // at the last probe
     bool session_failed = false;  // since the last probe began
     bool session_saw_shutdown = false;
     unsigned unsupported = 0;  // see observation
@@ -276,6 +277,7 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
         return;
     }
     if (at.what == look_for::role) {
+        at.lacks_database = seen.verdict == verdict::refused && seen.sqlstate == "3D000";
         at.kept = std::move(outcome.connection);
         at.kept_talk = std::move(outcome.talk);
         if (at.kept) keep_open(at);
@@ -326,6 +328,13 @@ runtime::awaitable<void> monitor::until_due(watcher& at)
                 continue;
             }
             wake_at = std::min(due, at.locks_checked_at + pause);
+        } else if (at.lacks_database) {
+            // If the database is back, nobody sees its locks until the next probe.
+            if (at.locks_checked_at + watcher::lock_check_period <= now) {
+                at.locks_checked_at = now;
+                leave_(at.config.id, at.config.login.database);
+            }
+            wake_at = std::min(due, at.locks_checked_at + watcher::lock_check_period);
         }
         if (due <= now) co_return;
         at.wake.expires_at(wake_at);

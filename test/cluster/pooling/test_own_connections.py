@@ -2,6 +2,7 @@
 
 import itertools
 
+import harness
 from gate import Gate
 
 STANDBYS = 1
@@ -32,6 +33,24 @@ def test_the_database_of_the_checks_can_be_copied(cluster):
                 admin.run("CREATE DATABASE copy TEMPLATE checks")
             direct.run("DROP DATABASE copy")
             assert gate.nodes()[0]["status"] == "up"
+
+
+def test_the_database_of_the_checks_can_be_dropped_soon_after_it_was_missing(cluster):
+    """Until the next probe, only the connection for causal reads is there."""
+    cluster.run("CREATE DATABASE brief")
+    with Gate(cluster, **OWN | {"sr_check_database": "brief"}) as gate, gate.wire() as client, \
+            cluster.primary.session() as direct:
+        direct.run("ALTER DATABASE brief RENAME TO away")
+        cluster.primary.log.wait_for('database "brief" does not exist')
+        direct.run("ALTER DATABASE away RENAME TO brief")
+
+        def has_connected() -> bool:
+            client.query("INSERT INTO t VALUES (1)")
+            client.query("TABLE t")
+            return direct.one("SELECT count(*) FROM pg_stat_activity WHERE datname = 'brief'") > 0
+
+        harness.wait_until(has_connected, "the WAL position is read")
+        direct.run("DROP DATABASE brief")
 
 
 def test_a_frequent_check_does_not_hide_the_command(cluster):
