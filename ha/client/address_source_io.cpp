@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <map>
 #include <memory>
 #include <netdb.h>
 #include <sys/socket.h>
@@ -20,8 +21,10 @@
 namespace pgtorii::ha {
 namespace {
 
-/// With addresses in hand, a resolver gets no longer than this.
+/// With addresses in hand, a resolver gets no longer than this. After it has been silent for that
+/// long, it gets only a moment, until it answers again.
 constexpr clock::duration resolver_patience = std::chrono::seconds(2);
+constexpr clock::duration silent_resolver_patience = std::chrono::milliseconds(50);
 
 template <class Endpoint>
 socket_address address_of(const Endpoint& endpoint)
@@ -84,6 +87,18 @@ address_source::address_source(runtime::executor home, std::string hostname, int
 {
 }
 
+std::shared_ptr<address_source> address_source::shared(runtime::executor home,
+                                                       const std::string& hostname, int port)
+{
+    thread_local std::map<std::pair<std::string, int>, std::weak_ptr<address_source>> sources;
+    std::erase_if(sources, [](const auto& each) { return each.second.expired(); });
+    auto& entry = sources[{hostname, port}];
+    auto source = entry.lock();
+    if (!source || source->home_ != home)
+        entry = source = std::make_shared<address_source>(home, hostname, port);
+    return source;
+}
+
 runtime::awaitable<result<std::vector<socket_address>>>
 address_source::resolve(clock::time_point deadline)
 {
@@ -91,6 +106,7 @@ address_source::resolve(clock::time_point deadline)
     if (literal) co_return std::vector<socket_address>{*literal};
     if (literal.error() != errc::name_unresolved) co_return literal.error();
 
+    unanswered_since_ = std::min(unanswered_since_, clock::now());
     if (!lookup_) {
         const auto look_up = [ask = ask_, name = hostname_, port = port_] {
             return ask(name, port);
@@ -98,8 +114,9 @@ address_source::resolve(clock::time_point deadline)
         lookup_ = std::make_shared<lookup>(home_, look_up);
     }
     const auto awaited = lookup_;
-    const auto until =
-        known_.empty() ? deadline : std::min(deadline, clock::now() + resolver_patience);
+    const auto patient_until =
+        std::max(unanswered_since_ + resolver_patience, clock::now() + silent_resolver_patience);
+    const auto until = known_.empty() ? deadline : std::min(deadline, patient_until);
     while (lookup_ == awaited && !awaited->is_over() && clock::now() < until)
         co_await awaited->wait(until);
     if (lookup_ == awaited && awaited->is_over()) learn(*awaited);
@@ -114,7 +131,9 @@ void address_source::learn(lookup& from)
     lookup_.reset();
     failure_ = errc::name_unresolved;
     if (answer && answer->has_error()) failure_ = answer->error();
-    if (answer && answer->has_value() && !(*answer)->empty()) known_ = **answer;
+    if (!answer || answer->has_error() || (*answer)->empty()) return;
+    known_ = **answer;
+    unanswered_since_ = clock::time_point::max();
 }
 
 std::string numeric_host(const socket_address& address)

@@ -35,6 +35,11 @@ public:
     address_source(const address_source&) = delete;
     address_source& operator=(const address_source&) = delete;
 
+    /// Returns the source that others on this thread hold for the same name, or a new one. Thus the
+    /// steps of a failover know the addresses that the health checks have used.
+    static std::shared_ptr<address_source> shared(runtime::executor home,
+                                                  const std::string& hostname, int port);
+
     bool is_of(const std::string& hostname, int port) const
     {
         return hostname_ == hostname && port_ == port;
@@ -54,7 +59,8 @@ private:
     int port_;
     resolver ask_;
     std::vector<socket_address> known_;
-    error_code failure_;              // of the last look-up
+    error_code failure_;  // of the last look-up
+    clock::time_point unanswered_since_ = clock::time_point::max();
     std::shared_ptr<lookup> lookup_;  // null: none is under way
 };
 

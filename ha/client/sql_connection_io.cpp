@@ -34,8 +34,8 @@ sql_connection::~sql_connection()
 
 runtime::awaitable<error_code> sql_connection::log_in()
 {
-    address_source resolver(home_, node_.hostname, node_.port);
-    const auto addresses = co_await resolver.resolve(deadline_);
+    const auto resolver = address_source::shared(home_, node_.hostname, node_.port);
+    const auto addresses = co_await resolver->resolve(deadline_);
     if (!addresses) co_return addresses.error();
     const login_target target{*addresses, node_.hostname,        node_.port,
                               tls_,       node_.connect_timeout, node_.ssl_name,

@@ -92,7 +92,7 @@ struct monitor::node_watch {
     std::shared_ptr<address_source> addresses_of(const node_config& node, runtime::executor home)
     {
         if (!addresses || !addresses->is_of(node.hostname, node.port))
-            addresses = std::make_shared<address_source>(home, node.hostname, node.port);
+            addresses = address_source::shared(home, node.hostname, node.port);
         return addresses;
     }
 

@@ -73,8 +73,8 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
     };
     if (url->uses_tls && !tls) co_return fail("the certificates are not loaded");
     const auto deadline = clock::now() + limit;
-    address_source resolver(home, url->host, url->port);
-    const auto addresses = co_await resolver.resolve(clock::now() + patroni_request_timeout);
+    const auto resolver = address_source::shared(home, url->host, url->port);
+    const auto addresses = co_await resolver->resolve(clock::now() + patroni_request_timeout);
     if (!addresses) co_return fail(addresses.error().message());
 
     const bool is_ipv6 = url->host.find(':') != std::string::npos;
@@ -157,6 +157,12 @@ void patroni::configure(const config::settings& settings)
     if (settings.cluster_manager == config::failover_manager::patroni)
         urls_ = settings.patroni_urls.items;
     if (urls_.empty()) no_load_balance_.clear();
+    std::vector<std::shared_ptr<address_source>> sources;
+    for (const auto& each : urls_) {
+        if (const auto url = parse_patroni_url(each))
+            sources.push_back(address_source::shared(home_, url->host, url->port));
+    }
+    sources_ = std::move(sources);
     const auto login = settings.patroni_user + ":" + plain_password(settings.patroni_password);
     authorization_ =
         settings.patroni_user.empty()

@@ -3,6 +3,7 @@
 #include "config/parameters/settings.hpp"
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/tls/tls_context.hpp"
+#include "ha/client/address_source_io.hpp"
 #include "ha/monitor/monitor_io.hpp"
 #include "ha/patroni/patroni_api.hpp"
 
@@ -52,7 +53,8 @@ private:
     runtime::executor home_;
     monitor& servers_;
     runtime::tls_context_ptr tls_;
-    std::vector<std::string> urls_;  // the first is asked next
+    std::vector<std::string> urls_;                         // the first is asked next
+    std::vector<std::shared_ptr<address_source>> sources_;  // keep the addresses between requests
     std::string answering_url_;
     std::string authorization_;
     std::vector<patroni_member> members_;

@@ -164,8 +164,8 @@ runtime::awaitable<std::string> recovery::log_in(primary_connection& source_serv
                                                  const recovery_plan& plan)
 {
     const auto deadline = clock::now() + recovery_login_timeout;
-    address_source resolver(home_, plan.source.hostname, plan.source.port);
-    const auto addresses = co_await resolver.resolve(deadline);
+    const auto resolver = address_source::shared(home_, plan.source.hostname, plan.source.port);
+    const auto addresses = co_await resolver->resolve(deadline);
     if (!addresses) co_return addresses.error().message();
     const login_target target{*addresses, plan.source.hostname, plan.source.port, tls_,
                               plan.connect_timeout};
@@ -211,8 +211,8 @@ runtime::awaitable<observation> recovery::probe_target(const recovery_plan& plan
     node.login = plan.login;
     node.connect_timeout = plan.connect_timeout;
     node.check_timeout = target_probe_timeout;
-    address_source resolver(home_, node.hostname, node.port);
-    auto probed = co_await look_at(home_, node, look_for::role, resolver, tls_);
+    const auto resolver = address_source::shared(home_, node.hostname, node.port);
+    auto probed = co_await look_at(home_, node, look_for::role, *resolver, tls_);
     if (probed.connection) disconnect(*probed.connection);
     co_return std::move(probed.seen);
 }

@@ -1,11 +1,13 @@
 """Name resolution that hangs, simulated by the preloaded library hanging_names."""
 
+import signal
 import socket
 
 import harness
 import wire
 from gate import Gate
 from run import Skip
+from test_promotion import FAST_FAILOVER
 
 PORT_QUERY = "SELECT inet_server_port()"
 
@@ -60,3 +62,18 @@ def test_a_hanging_lookup_for_log_hostname_blocks_no_login(cluster):
             gate.log.wait_for(r"connecting host=127\.0\.0\.2 port=\d+$")
             assert client.recv(1) == b"R"
             gate.stop()
+
+
+def test_a_failover_needs_no_name_service():
+    """After the start, the name of the standby fails to resolve, or its lookup hangs."""
+    for name in ("standby.moves", "standby.fades"):
+        names = harness.make_directory()
+        (names / name).write_text("127.0.0.1")
+        with harness.Cluster(1) as cluster, \
+                Gate(cluster, preloads=hanging_names(), environment={"PGTORII_NAMES": str(names)},
+                     backend_hostname1=name, **FAST_FAILOVER, health_check_period=1) as gate:
+            (names / name).unlink()
+            cluster.primary.stop(signal.SIGKILL)
+            gate.wait_for_primary(1)
+            with gate.session() as conn:
+                conn.run("CREATE TABLE written (i int)")
