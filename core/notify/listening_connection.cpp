@@ -140,6 +140,7 @@ task<bool> listening_connection::connect()
         if (co_await log_in(*next)) break;
     }
     table_.forget_connection();
+    has_seen_open_server_ = false;
     send_query(timeout_statements(*link_) + channel_statement("LISTEN", marker_channel()) +
                table_.begin_update());
     co_return true;
@@ -190,6 +191,7 @@ bool listening_connection::exchange_messages()
     if (link_->transport.is_readable() && !read_messages()) return false;
     if (!home_.view->is_valid(node_, link_->node_generation)) return fail("The server is down.");
     if (timeout_.has_passed()) return fail("The server did not respond in time.");
+    if (holds_up_shutdown()) return fail("The server is shutting down.");
     if (!is_query_running_) {
         const auto sql = table_.begin_update();
         // The server sends pending notifications before ReadyForQuery, even for an empty query.
@@ -204,6 +206,15 @@ bool listening_connection::exchange_messages()
     }
     if (link_->transport.is_readable()) events_.yield(listening_event);
     return link_->flush() || fail("The server closed the connection.");
+}
+
+/// A smart shutdown waits for this connection, while nobody can log in to write. A rejection that
+/// was seen before the login is from the server's start.
+bool listening_connection::holds_up_shutdown()
+{
+    const bool rejects_logins = home_.view->nodes[static_cast<std::size_t>(node_)].rejects_logins;
+    has_seen_open_server_ |= !rejects_logins;
+    return rejects_logins && has_seen_open_server_ && phase_ == phase::listening;
 }
 
 bool listening_connection::read_messages()

@@ -40,6 +40,7 @@ private:
     runtime::task<bool> log_in(const pool& as);
     runtime::task<bool> serve();
     bool exchange_messages();
+    bool holds_up_shutdown();
     bool read_messages();
     bool on_message(char type, std::span<const std::byte> body);
     void send_query(const std::string& sql);
@@ -56,6 +57,7 @@ private:
     runtime::deadline timeout_;
     std::unique_ptr<server_link> link_;
     bool is_query_running_ = false;
+    bool has_seen_open_server_ = false;
     std::string failure_;
     runtime::task<> root_;
 };

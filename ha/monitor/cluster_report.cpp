@@ -160,8 +160,9 @@ node_view cluster_state::describe(const record& node, double weight_sum) const
     const bool is_demoted =
         node.config.id == primary_ && node.facts.in_recovery && !out.may_be_in_recovery;
     out.is_failing = out.is_valid() && (has_failed(node) || is_demoted);
+    out.rejects_logins = lets_nobody_in(node);
     out.is_closed =
-        node.restriction == local_restriction::draining || lets_nobody_in(node) || out.is_failing;
+        node.restriction == local_restriction::draining || out.rejects_logins || out.is_failing;
     out.generation = node.generation;
     out.generation_min = node.generation_min;
     out.generation_max = node.generation_max;

@@ -63,6 +63,8 @@ struct node_view {
     /// It lets nobody in, and those who are in may go on: it was found starting, recovering or
     /// ending, or an administrator drains it.
     bool is_closed = false;
+    /// The server itself rejects logins. To a connection that still works, it is shutting down.
+    bool rejects_logins = false;
     /// It ends, starts or did not answer, and it isn't decided yet whether it is down.
     bool is_doubtful = false;
     bool always_primary = false;

@@ -128,6 +128,21 @@ def test_idle_server_connections_do_not_block_a_smart_shutdown():
             harness.wait_for_end(cluster.primary.process)
 
 
+def test_the_shared_listener_does_not_block_a_smart_shutdown():
+    with new_cluster() as cluster, Gate(cluster, pool_mode="transaction") as gate, gate.wire() as listener:
+        listener.query("LISTEN jobs")
+        harness.wait_until(lambda: cluster.primary.one(
+            "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgtorii listener'"), "LISTEN is shared")
+        cluster.primary.process.send_signal(signal.SIGTERM)
+        harness.wait_for_end(cluster.primary.process)
+        assert listener.answer().error["C"] == "57P01"
+        cluster.primary.start()
+        with gate.wire() as again:
+            again.query("LISTEN jobs")
+            cluster.primary.run("NOTIFY jobs")
+            assert b"jobs" in again.read().body
+
+
 def test_idle_clients_do_not_block_the_smart_shutdown_of_a_standby():
     with new_cluster() as cluster, Gate(cluster, weights=(0, 1, 0)) as gate, gate.wire() as client, \
             gate.wire() as busy:
