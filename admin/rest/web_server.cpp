@@ -1,6 +1,7 @@
 #include "admin/rest/web_server.hpp"
 
 #include "admin/rest/web_access.hpp"
+#include "config/auth/network_list.hpp"
 #include "core/address_clients.hpp"
 #include "core/control_socket.hpp"
 #include "core/runtime/control/pid_file.hpp"
@@ -97,6 +98,12 @@ awaitable<> web_server::serve(admin_listener::client& admitted, bool is_local)
 {
     client_state client{admitted.connection(), is_local};
     client.connection.set_timeout(rest_request_timeout);
+    // Some load balancers send the header to the port of their health checks, too.
+    if (config::network_list{proxy_.settings()->proxy_protocol_networks}.contains(
+            client.connection.address().host)) {
+        const bool is_skipped = co_await client.connection.skip_proxy_header(client.input);
+        if (!is_skipped) co_return;
+    }
     if (!is_local && proxy_.settings()->rest_ssl) {
         const auto context = proxy_.tls().clients;
         if (!context || !co_await client.connection.start_tls(context)) co_return;

@@ -1,7 +1,11 @@
 #include "admin/server/admin_connection.hpp"
 
+#include "protocol/byte_reader.hpp"
+#include "protocol/proxy_header.hpp"
+
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <chrono>
 #include <sys/socket.h>
 #include <utility>
@@ -60,6 +64,35 @@ awaitable<bool> admin_connection::wait(bool for_writing)
     const auto [failure] = co_await asio_socket_.async_wait(
         for_writing ? descriptor_base::wait_write : descriptor_base::wait_read, tuple_token);
     co_return !failure;
+}
+
+awaitable<bool> admin_connection::skip_proxy_header(std::string& input)
+{
+    using kind = protocol::proxy_header::kind;
+    std::string head;
+    std::array<char, protocol::proxy_line_bytes_max> part{};
+    for (;;) {
+        // What follows the header must stay in the socket for the TLS handshake.
+        const auto count = ::recv(socket_.get(), part.data(), part.size(), MSG_PEEK | MSG_DONTWAIT);
+        if (count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR)) co_return false;
+        if (count < 0) {
+            if (!co_await wait(false)) co_return false;
+            continue;
+        }
+        const auto before = head.size();
+        head.append(part.data(), static_cast<std::size_t>(count));
+        const auto header = protocol::parse_proxy_header(protocol::as_byte_span(head));
+        if (header.what == kind::invalid) co_return false;
+        if (header.what == kind::missing) {
+            input.append(head, 0, before);
+            co_return true;
+        }
+        const bool is_whole = header.what != kind::need_more && header.size <= head.size();
+        const auto used = (is_whole ? header.size : head.size()) - before;
+        if (::recv(socket_.get(), part.data(), used, MSG_DONTWAIT) != static_cast<ssize_t>(used))
+            co_return false;
+        if (is_whole) co_return true;
+    }
 }
 
 awaitable<bool> admin_connection::start_tls(runtime::tls_context_ptr context)

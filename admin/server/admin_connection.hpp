@@ -38,6 +38,9 @@ public:
     void end();
     bool is_closing() const { return is_closing_; }
 
+    /// Discards a PROXY protocol header, if the connection begins with one. Bytes that only began
+    /// like one are appended to `input`. Returns false if it is invalid, or the client has gone.
+    runtime::awaitable<bool> skip_proxy_header(std::string& input);
     /// Performs the TLS handshake. Returns false if it fails.
     runtime::awaitable<bool> start_tls(runtime::tls_context_ptr context);
     /// Appends the next bytes to `input`. Returns false if the client has disconnected.

@@ -1,6 +1,5 @@
 #include "core/session/worker/session_home.hpp"
 
-#include "config/parameters/address_lists.hpp"
 #include "core/session/request/session_limits.hpp"
 
 #include <algorithm>
@@ -34,22 +33,7 @@ void session_home::apply_settings()
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
     queries.resize(static_cast<std::size_t>(settings->query_stats_size));
     times_statements = queries.is_enabled() || settings->log_min_duration_statement.count() >= 0;
-    proxy_networks_.clear();
-    for (const auto& each : settings->proxy_protocol_networks) {
-        const auto block = config::parse_cidr_block(each).value();  // validated at load
-        const auto address = config::ip_address::parse(block.address).value();
-        proxy_networks_.push_back(
-            config::ip_network::of_prefix(address, block.prefix, block.is_ipv6).value());
-    }
-}
-
-bool session_home::is_load_balancer(std::string_view host) const
-{
-    if (proxy_networks_.empty()) return false;
-    const auto address = config::ip_address::parse(host);
-    return address && std::ranges::any_of(proxy_networks_, [&](const auto& each) {
-               return each.contains(*address);
-           });
+    proxy_networks_ = config::network_list{settings->proxy_protocol_networks};
 }
 
 std::unique_ptr<unit_at_work> session_home::take_work()

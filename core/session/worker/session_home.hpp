@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/auth/ip_address.hpp"
+#include "config/auth/network_list.hpp"
 #include "config/parameters/session_change.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/links/cancel_registry.hpp"
@@ -159,7 +159,7 @@ public:
     void adopt(runtime::descriptor socket, std::string peer_host, int peer_port);
     const client_limits& limits() const { return limits_; }
     /// Returns true if proxy_protocol_networks contains this address.
-    bool is_load_balancer(std::string_view host) const;
+    bool is_load_balancer(std::string_view host) const { return proxy_networks_.contains(host); }
     /// Between these calls, a session holds a client slot without being authenticated.
     void begin_login(std::uint64_t session) { logins_.emplace(session, loop.now()); }
     void end_login(std::uint64_t session) { logins_.erase(session); }
@@ -215,7 +215,7 @@ private:
     client_limits limits_;
     clock::time_point told_of_room_at_{};
     std::map<std::uint64_t, clock::time_point> logins_;  // the oldest first
-    std::vector<config::ip_network> proxy_networks_;
+    config::network_list proxy_networks_;
 };
 
 }  // namespace pgtorii::core

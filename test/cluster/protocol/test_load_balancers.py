@@ -6,6 +6,7 @@ import signal
 import socket
 import ssl
 import struct
+import time
 
 import haproxy
 import harness
@@ -166,3 +167,32 @@ def test_health_checks_are_not_logged_and_gain_no_access(cluster):
                 assert check.read_to_end() == b""
         assert [each.read_to_end() for each in stalled] == [b"", b""]
         assert not re.search(r"(?m)^127\.0\.0\.1 ", gate.log.since(mark))
+
+
+def test_the_rest_port_accepts_an_optional_header_from_load_balancers(cluster):
+    request = b"POST /livez HTTP/1.0\r\n\r\n", b"GET /readyz/instance HTTP/1.0\r\n\r\n"
+    headers = (b"", *LOCAL_HEADERS, v1_header("192.0.2.1"), v2_header("192.0.2.1", b"\4\1\0" + bytes(256)))
+    authority = Authority()
+    issued = authority.issue("localhost", "DNS:localhost")
+    trust = ssl.create_default_context(cafile=str(authority.root))
+
+    def status_of(gate: Gate, source: str, parts: list[bytes], rest: bytes, uses_tls: bool = False) -> bytes:
+        with socket.create_connection(("127.0.0.1", gate.rest_port), harness.WAIT_LIMIT, (source, 0)) as plain:
+            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for each in parts:
+                plain.sendall(each)
+                time.sleep(0.002)  # so that the parts usually arrive separately
+            with trust.wrap_socket(plain, server_hostname="localhost") if uses_tls else plain as conn:
+                conn.sendall(rest)
+                return conn.recv(100)[9:12]
+
+    with Gate(cluster, proxy_protocol_networks="127.0.0.2") as gate:
+        for header in headers:
+            assert status_of(gate, "127.0.0.2", [], header + request[1]) == b"200"
+            assert status_of(gate, "127.0.0.2", [header[:2], header[2:13], header[13:]], request[1]) == b"200"
+        assert status_of(gate, "127.0.0.2", [b"P"], request[0][1:]) == b"405"
+        assert status_of(gate, "127.0.0.3", [], headers[2] + request[1]) == b"400"
+    with Gate(cluster, proxy_protocol_networks="127.0.0.2", ssl="on", ssl_cert=issued.certificate,
+              ssl_key=issued.key, rest_ssl="on") as gate:
+        for header in headers:
+            assert status_of(gate, "127.0.0.2", [header], request[1], uses_tls=True) == b"200"
