@@ -136,6 +136,9 @@ std::optional<problem> find_missing_privilege(const configuration& conf,
                 fmt::format("Run ALTER ROLE {} SUPERUSER on the primary, or change sr_check_user.",
                             sql_name(user))};
     if (server.facts.sees_statistics != false || conf.cluster.nodes.size() < 2) return std::nullopt;
+    // A server without WAL positions, such as Aurora's, has no such statistics either.
+    if (server.facts.lsn == 0 && conf.values.backend_discovery == config::discovery_source::query)
+        return std::nullopt;
     return problem{
         .code = "missing_privilege",
         .node = server.id(),

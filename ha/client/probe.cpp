@@ -248,8 +248,13 @@ void probe::on_error(std::span<const std::byte> body)
 {
     const auto fields = protocol::read_error(body);
     if (question_ != q_recovery && !fields.is_fatal()) {  // it has no answer to this one
-        const bool is_lasting =
-            fields.sqlstate == "0A000" || fields.sqlstate == "42501" || fields.sqlstate == "42883";
+        // Aurora's writer has WAL positions only with wal_level = logical. Any other 55000 comes
+        // from a promotion during the query.
+        const bool needs_wal_level =
+            fields.sqlstate == "55000" &&
+            fields.message.value_or("").find("wal_level") != std::string_view::npos;
+        const bool is_lasting = fields.sqlstate == "0A000" || fields.sqlstate == "42501" ||
+                                fields.sqlstate == "42883" || needs_wal_level;
         if (is_lasting && question_ != q_limits) result_.unsupported |= 1U << question_;
         return;
     }

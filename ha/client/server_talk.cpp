@@ -21,6 +21,12 @@ protocol::message_buffer& server_talk::begin_question()
     return output_;
 }
 
+void server_talk::on_sent()
+{
+    if (state_ == state::asking) retry_.on_question(output_.bytes());
+    output_.wipe();
+}
+
 void server_talk::on_bytes(std::span<const std::byte> bytes)
 {
     if (!is_reading()) return;
@@ -48,7 +54,7 @@ bool server_talk::on_message(char type, std::span<const std::byte> body)
         on_identity_message(type);
     else if (state_ == state::logging_in)
         on_login_step(login_.on_message(type, body));
-    else
+    else if (!retry_.takes(type, body, output_))
         on_answer_message(type, body);
     return is_reading();
 }

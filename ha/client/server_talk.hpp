@@ -2,6 +2,7 @@
 
 #include "core/base/result.hpp"
 #include "ha/client/reply_frames.hpp"
+#include "ha/client/serializable_retry.hpp"
 #include "ha/client/server_login.hpp"
 #include "ha/view/cluster_config.hpp"
 #include "ha/view/identity_check.hpp"
@@ -27,7 +28,7 @@ public:
 
     std::span<const std::byte> output() const { return output_.bytes(); }
     /// All of output() has been sent; it is overwritten.
-    void on_sent() { output_.wipe(); }
+    void on_sent();
     virtual void on_bytes(std::span<const std::byte> bytes);
     /// See server_login.
     const key_derivation& missing_keys() const { return login_.missing_keys(); }
@@ -99,6 +100,7 @@ private:
     protocol::message_buffer output_;
     server_login login_;
     identity_check identity_;
+    serializable_retry retry_;
     reply_frames frames_;
     state state_ = state::logging_in;
     error_code failure_;

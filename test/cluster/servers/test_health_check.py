@@ -8,6 +8,7 @@ import struct
 import harness
 import pcp
 from breakages import without_problems
+from breakages import status
 from gate import Gate
 from scenario import AdminGate
 
@@ -209,3 +210,51 @@ def test_a_former_primary_gets_no_writes_while_its_successor_is_down():
         new.start()
         gate.wait_for_primary(1)
         assert gate.nodes()[0]["status"] == "down"
+
+
+def test_servers_that_are_serializable_by_default_are_checked_and_fail_over():
+    """A standby refuses every query at that level."""
+    with harness.Cluster(2) as cluster:
+        cluster.run("CREATE TABLE t (i int); CREATE ROLE strict LOGIN SUPERUSER;"
+                    "ALTER ROLE postgres SET default_transaction_isolation = 'read committed'")
+        for server in cluster.servers:
+            server.run("ALTER SYSTEM SET default_transaction_isolation = serializable")
+            server.run("SELECT pg_reload_conf()")
+            with server.session(user="strict") as conn:
+                harness.wait_until(lambda conn=conn: conn.one("SHOW default_transaction_isolation") == "serializable",
+                                   "the default applies")
+        with Gate(cluster, weights=(0, 1, 1), auto_promote="on", causal_reads="global", health_check_period=1,
+                  sr_check_user="strict", health_check_user="strict") as gate:
+            assert [each["pg_role"] for each in gate.nodes()] == ["primary", "standby", "standby"]
+            with gate.session(user="strict") as conn:
+                conn.run("INSERT INTO t VALUES (1)")
+                cluster.wait_for_replay()
+                assert [conn.one("SELECT count(*) FROM t") for _ in range(20)] == [1] * 20
+            with gate.session() as conn:
+                conn.run("INSERT INTO t VALUES (1)")
+                harness.wait_until(lambda: conn.one("SELECT inet_server_port() FROM t LIMIT 1") != cluster.primary.port,
+                                   "a standby serves a causal read")
+            cluster.primary.stop()
+            gate.log.wait_for("node [12] follows node [12]", alive=gate.process)
+            with gate.session(user="strict") as conn:
+                conn.run("INSERT INTO t VALUES (2)")
+                assert conn.one("SHOW transaction_isolation") == "serializable"
+
+
+def test_a_server_that_needs_another_wal_level_for_positions_is_not_asked_again():
+    """This imitates Aurora's writer."""
+    with harness.Cluster(0) as cluster:
+        cluster.run("""CREATE ROLE checker LOGIN;
+            ALTER FUNCTION pg_catalog.pg_current_wal_lsn RENAME TO former_wal_lsn;
+            CREATE FUNCTION pg_catalog.pg_current_wal_lsn() RETURNS pg_lsn LANGUAGE plpgsql
+                AS $$BEGIN RAISE 'wal_level must be set to logical' USING ERRCODE = '55000'; END$$""")
+        primary, mark = cluster.primary, cluster.primary.log.mark()
+        with Gate(cluster, sr_check_user="checker", health_check_user="checker", backend_flag0="ALWAYS_PRIMARY",
+                  cluster_manager="none", backend_discovery="query", backend_discovery_period="200ms",
+                  backend_discovery_query="SELECT text '127.0.0.9' AS host",
+                  backend_discovery_port=primary.port) as gate:
+            harness.wait_until(lambda: primary.log.since(mark).count("SELECT pg_catalog.pg_is_in_recovery()") >= 5,
+                               "five probes have run")
+            assert primary.log.since(mark).count("ERROR:  wal_level must be") == 2
+            report = status(gate).stdout
+            assert "127.0.0.9" in report and "pg_monitor" not in report, report
