@@ -1,9 +1,9 @@
 #include "ha/failover/record_file_io.hpp"
 
-#include "config/text/secret_file.hpp"
 #include "core/runtime/log/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/consensus/consensus_file.hpp"
+#include "ha/view/state_file_io.hpp"
 #include "ha/view/status_file_io.hpp"
 
 #include <fmt/format.h>
@@ -45,7 +45,7 @@ runtime::awaitable<void> record_file::store(const cluster_record& record)
     memory.state.id.number = record.epoch;
     writing_.emplace(
         home_, [path = path_, text = text_of(memory), is_obsolete = record.epoch != stored_epoch_] {
-            auto problem = config::replace_own_file(path, text);
+            auto problem = write_state_file(path, text);
             // A missing file is safer than one that names a former primary, and unlink() works on a
             // full disk.
             if (problem && is_obsolete) ::unlink(path.c_str());

@@ -1,10 +1,10 @@
 #include "ha/watchdog/watchdog_io.hpp"
 
-#include "config/text/secret_file.hpp"
 #include "core/runtime/log/log.hpp"
 #include "ha/peers/peer_settings.hpp"
 #include "ha/view/basic_record.hpp"
 #include "ha/view/boot_clock.hpp"
+#include "ha/view/state_file_io.hpp"
 #include "ha/view/status_file_io.hpp"
 #include "ha/watchdog/peer_reports.hpp"
 #include "ha/watchdog/serve_alone.hpp"
@@ -564,7 +564,7 @@ awaitable<void> watchdog::write_now(std::string text)
 {
     using written = std::optional<config::problem>;
     runtime::background_job<written> writing{
-        home_, [path = path_, text] { return config::replace_own_file(path, text); }};
+        home_, [path = path_, text] { return write_state_file(path, text); }};
     co_await writing.wait(clock::now() + state_write_timeout);
     if (!writing.is_over()) {
         disk_failure_ = "its disk does not respond";

@@ -168,16 +168,40 @@ def small_disk():
 
 def fill_disk(disk: Path) -> Path:
     ballast = disk / "ballast"
-    with ballast.open("wb", buffering=0) as file, contextlib.suppress(OSError):
+    with ballast.open("ab", buffering=0) as file, contextlib.suppress(OSError):
         while True:
             file.write(b"x" * 4096)
     return ballast
+
+
+def test_full_disks_cost_neither_the_leader_nor_a_decision(cluster):
+    with contextlib.ExitStack() as resources:
+        disks = [resources.enter_context(small_disk()) for _ in range(NODE_COUNT)]
+        trio = resources.enter_context(Trio(cluster, own=tuple({"work_dir": each} for each in disks)))
+        leader = trio.wait_for_leader()
+        for letter, status in (("D", "down"), ("C", "up"), ("D", "down")):
+            for each in disks:
+                fill_disk(each)
+            before = [(each / "pgtorii_ha").read_text() for each in disks]
+            with pcp.Pcp(leader.pcp_port) as administrator:
+                assert administrator.log_in().ask(letter, "1")[1] == ["CommandComplete"]
+            harness.wait_until(lambda texts=before: all((disk / "pgtorii_ha").read_text() != text
+                                                        for disk, text in zip(disks, texts, strict=True)),
+                               f"every node has stored that node 1 is {status}")
+        assert trio.wait_for_leader() is leader
+        assert not any("could not write state file" in each.log.since() for each in trio.gates)
+        follower = trio.others(leader)[0]
+        follower.stop()
+        follower.start(waits=False)
+        assert trio.wait_for_leader() is leader
+        assert "ignoring" not in follower.log.since()
 
 
 def test_a_leader_whose_disk_is_full_steps_down_and_votes_again_later(cluster):
     with small_disk() as disk, Trio(cluster, own=({"work_dir": disk, "wd_priority": 5}, {}, {})) as trio:
         first = trio.wait_for_leader()
         assert first is trio.gates[0], "it has the highest priority"
+        (disk / "pgtorii_ha.spare").unlink()  # which would take the next write
         ballast = fill_disk(disk)
         mark = first.log.mark()
         # The detach must be written to disk. This leader cannot do that, so the next one does.
