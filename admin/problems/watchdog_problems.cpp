@@ -46,7 +46,7 @@ std::optional<problem> find_virtual_ip_problem(const ha::watchdog_report& report
     } else if (leader->id != report.self) {
         if (!leader->has_address_failed) return std::nullopt;
         found.detail = fmt::format("The leader, watchdog node {}, could not set it.", leader->id);
-    } else if (report.address_step == "holding") {
+    } else if (report.address_step == "holding" && !report.lacks_carrier) {
         return std::nullopt;
     } else if (report.address_failure.empty()) {
         found.detail =

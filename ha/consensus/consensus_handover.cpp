@@ -105,6 +105,7 @@ void consensus::on(const watchdog_message& message, const watchdog_message::stat
 
 void consensus::on_vip_result(bool has_failed, clock::time_point now)
 {
+    if (vip_failed_at_ && !has_failed) sent_status_.reset();
     vip_failed_at_ = has_failed ? std::optional{now} : std::nullopt;
     if (!has_failed || !vip_failing_since_) vip_failing_since_ = vip_failed_at_;
 }

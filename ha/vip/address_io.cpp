@@ -42,6 +42,7 @@ void virtual_address::start()
     plan_.start(clock::now());
     execute_orders();
     tasks_.spawn([this] { return work(); });
+    if (config_.address) tasks_.spawn([this] { return watch_carrier(); });
 }
 
 void virtual_address::on_lease(clock::time_point until)
@@ -68,10 +69,14 @@ awaitable<void> virtual_address::release(clock::time_point until)
 
 address_report virtual_address::report() const
 {
+    const bool lacks_carrier = !device_without_carrier_.empty();
     return {.step = plan_.at(),
             .is_escalated = plan_.is_escalated(),
-            .failure = plan_.failure(),
-            .has_failed_to_set = plan_.has_failed_to_set()};
+            .failure = lacks_carrier && plan_.is_escalated()
+                           ? "interface " + device_without_carrier_ + " has no carrier"
+                           : plan_.failure(),
+            .has_failed_to_set = plan_.has_failed_to_set(),
+            .lacks_carrier = lacks_carrier};
 }
 
 /// Runs the timers of the virtual IP's state machine.
@@ -83,6 +88,25 @@ awaitable<void> virtual_address::work()
         static_cast<void>(woken);
         plan_.step(clock::now());
         execute_orders();
+    }
+}
+
+/// The watchdog nodes may talk over another network, and would not notice this failure.
+awaitable<void> virtual_address::watch_carrier()
+{
+    runtime::timer pause{home_};
+    for (unsigned device_index = 0;;) {
+        if (plan_.is_escalated()) {
+            if (const auto held = list_addresses()) {
+                const auto ours =
+                    std::ranges::find(*held, *config_.address, &assigned_address::address);
+                if (ours != held->end()) device_index = ours->device_index;
+            }
+        }
+        if (device_index != 0) device_without_carrier_ = device_without_carrier(device_index);
+        pause.expires_after(std::chrono::seconds{1});
+        const auto woken = co_await pause.async_wait(tuple_token);
+        static_cast<void>(woken);
     }
 }
 

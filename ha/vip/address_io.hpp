@@ -18,6 +18,8 @@ struct address_report {
     bool is_escalated = false;  ///< This host leads, and the commands of the escalation were run.
     std::string failure{};      ///< The last error of the virtual IP, if any.
     bool has_failed_to_set = false;  ///< The last attempt to add or renew it has failed.
+    /// The interface that has the address, or had it last, is cut off from the network.
+    bool lacks_carrier = false;
 };
 
 /// Executes the actions of address_plan, which ties the virtual IP (delegate_ip) and its commands
@@ -53,6 +55,7 @@ public:
 
 private:
     runtime::awaitable<void> work();
+    runtime::awaitable<void> watch_carrier();
     runtime::awaitable<void> run_command(address_order order);
     void execute_orders();
     void carry_out(address_order order);
@@ -63,6 +66,7 @@ private:
     const address_config config_;
     cache_clearer clear_cache_;
     address_plan plan_;
+    std::string device_without_carrier_;
     runtime::timer wake_;
     runtime::timer released_;
     runtime::task_group tasks_;

@@ -96,6 +96,17 @@ result<std::vector<assigned_address>> list_addresses()
     return netlink_request(request_to_list(sequence));
 }
 
+std::string device_without_carrier(unsigned device_index)
+{
+    const descriptor socket{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+    ifreq request{};
+    if (::if_indextoname(device_index, request.ifr_name) == nullptr ||
+        ::ioctl(socket.get(), SIOCGIFFLAGS, &request) != 0 ||
+        (request.ifr_flags & IFF_RUNNING) != 0)
+        return {};
+    return request.ifr_name;
+}
+
 error_code announce_address(const config::ip_address& address, const std::string& device)
 {
     const descriptor socket{::socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};

@@ -20,6 +20,9 @@ namespace pgtorii::ha {
                                         const interface_binding& binding);
 /// Returns the addresses of all interfaces. This needs no privileges.
 [[nodiscard]] result<std::vector<assigned_address>> list_addresses();
+/// Returns the name of the interface if it is down or has no carrier, and otherwise an empty
+/// string.
+std::string device_without_carrier(unsigned device_index);
 /// Sends a gratuitous ARP or a neighbor advertisement for the address on this interface.
 [[nodiscard]] error_code announce_address(const config::ip_address& address,
                                           const std::string& device);

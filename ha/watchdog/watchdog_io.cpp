@@ -244,11 +244,14 @@ awaitable<bool> watchdog::transfer_leadership(std::string why)
 /// leader is needed even if no node can set the address.
 void watchdog::watch_address()
 {
-    if (is_vip_released_ || !can_decide()) return;
     const auto now = boot_now();
     const auto address = address_.report();
+    // A node whose carrier is back is a good successor again.
+    if (std::exchange(lacked_carrier_, address.lacks_carrier) && !address.lacks_carrier)
+        consensus_.on_vip_result(false, now);
+    if (is_vip_released_ || !can_decide()) return;
     if (address.has_failed_to_set || address.step == address_step::holding)
-        consensus_.on_vip_result(address.has_failed_to_set, now);
+        consensus_.on_vip_result(address.has_failed_to_set || address.lacks_carrier, now);
     const bool is_busy = newest().is_closed || newest().plan.what != agreed_plan::kind::none;
     if (is_busy || !consensus_.should_step_down_for_vip(now) ||
         std::exchange(is_stepping_down_, true))
@@ -513,6 +516,7 @@ void watchdog::report()
     built.delegate_ip = delegate_ip_;
     built.address_step = name_of(address.step);
     built.address_failure = address.failure;
+    built.lacks_carrier = address.lacks_carrier;
     built.is_escalated = address.is_escalated;
     if (serve_alone_primary_ >= 0)
         built.why_leaderless += "; this node serves writes alone (pcp_serve_alone)";

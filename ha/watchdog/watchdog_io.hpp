@@ -187,8 +187,9 @@ private:
     std::string network_failure_;     // trusted_servers don't answer
     std::string disk_failure_;        // a write of the state file hangs
     std::string life_check_failure_;  // the client port or the interfaces are down
-    bool is_vip_released_ = false;    // the virtual IP stays released even during a lease
-    bool is_stepping_down_ = false;   // a leader handover is in progress
+    bool lacked_carrier_ = false;
+    bool is_vip_released_ = false;   // the virtual IP stays released even during a lease
+    bool is_stepping_down_ = false;  // a leader handover is in progress
     bool is_stopping_ = false;
     bool has_had_leader_ = false;  // since this process started
     bool has_led_ = false;         // this node has used its lease since the last election

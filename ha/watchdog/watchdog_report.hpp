@@ -50,6 +50,7 @@ struct watchdog_report {
     std::string delegate_ip{};
     std::string address_step{};     ///< The state of the virtual IP, such as "holding".
     std::string address_failure{};  ///< The last error of the virtual IP, if any.
+    bool lacks_carrier = false;     ///< The interface of the virtual IP is cut off.
     bool is_escalated = false;
     std::vector<watchdog_node_status> members{};  ///< This node first, then its peers by ID.
 

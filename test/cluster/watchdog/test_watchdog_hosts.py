@@ -10,6 +10,7 @@ import subprocess
 import time
 
 import harness
+from breakages import status
 from gate import Gate
 from hosts import NETWORK, HostedCluster, HostedProxy, Lan
 from test_causal import paused
@@ -228,3 +229,35 @@ def test_a_leader_is_elected_over_a_slow_network(cluster):
             harness.kill_tree(world.leader.process)
             leader = world.trio.wait_for_leader()
         world.assert_held_by(leader)
+
+
+def test_the_virtual_ip_leaves_an_interface_without_a_carrier():
+    """The nodes talk on eth0, and the clients' network is on eth1."""
+    address = "10.8.0.100"
+
+    def set_cable(gate: HostedProxy, state: str) -> None:
+        lan.switch.ip("link", "set", f"{gate.host.name}-public", state)
+
+    def holder() -> HostedProxy | None:
+        return next((each for each in trio.gates if address in each.host.run("ip", "address", "show", "eth1")), None)
+
+    lan = Lan("gate0", "gate1", "gate2", "server0")
+    with HostedCluster(lan, ["server0"]) as cluster:
+        for name in ("gate0", "gate1", "gate2"):
+            lan.switch.ip_batch([f"link add {name}-public type veth peer name eth1 netns {lan[name].path}",
+                                 f"link set {name}-public up"])
+            lan[name].ip("link", "set", "eth1", "up")
+        with HostedTrio(lan, cluster, delegate_ip=address, if_up_cmd="/sbin/ip addr add $_IP_$/24 dev eth1",
+                        if_down_cmd="/sbin/ip addr del $_IP_$/24 dev eth1") as trio:
+            first = harness.wait_until(holder, "a node has the address")
+            for each in trio.gates:
+                set_cable(each, "down")
+            harness.wait_until(lambda: all("interface eth1 has no carrier" in each.log.since() or each is holder()
+                                           for each in trio.gates), "each node has tried")
+            last = trio.wait_for_leader()
+            harness.wait_until(lambda: "interface eth1 has no carrier" in status(last).stdout,
+                               "status names the cause")
+            with last.session() as conn:
+                conn.run("CREATE TABLE written_at_own_address (i int)")
+            set_cable(first, "up")
+            harness.wait_until(lambda: holder() is first, "the repaired node takes the address")
