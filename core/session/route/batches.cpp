@@ -97,6 +97,42 @@ std::optional<std::size_t> find_split(batch_access session)
                                                                              : std::nullopt;
 }
 
+bool binds_described_statement(const session_record& record, std::span<const std::byte> messages)
+{
+    while (const auto message = protocol::whole_message(messages)) {
+        messages = messages.subspan(message->whole.size());
+        if (message->type != 'B' || message->body.empty()) continue;
+        auto names = protocol::as_text(message->body);
+        names.remove_prefix(std::min(names.find('\0'), names.size() - 1) + 1);
+        const auto statement = record.prepared.find(std::string{names.substr(0, names.find('\0'))});
+        if (statement && statement->shape != 0) return true;
+    }
+    return false;
+}
+
+/// The result type of a prepared statement may be verified before its request, which takes the
+/// transaction's snapshot. Returns the length of the part that must run before that, or nullopt.
+std::optional<std::size_t> find_split_before_snapshot(batch_access session, const unit& request)
+{
+    using enum routing::statement_kind;
+    if (session.transaction().status() != 'T') return std::nullopt;
+    const auto messages = session.client().unread().first(request.bytes);
+    request_outline outline{session.client(), session.record(), messages};
+    std::optional<std::size_t> length;
+    while (const auto entry = outline.next_executed()) {
+        if (!entry->facts || entry->facts->is_multi()) break;
+        const auto& statement = entry->facts->first();
+        if (statement.kind == set_transaction || statement.kind == lock ||
+            (statement.kind == set && routing::is_transaction_setting(statement.name)))
+            length = outline.offset();
+        else if (role_in_batch(*entry) != batch_role::prelude || statement.kind == select)
+            break;
+    }
+    return length && binds_described_statement(session.record(), messages.subspan(*length))
+               ? length
+               : std::nullopt;
+}
+
 }  // namespace
 
 void split_batch(batch_access session, unit& request)
@@ -104,9 +140,14 @@ void split_batch(batch_access session, unit& request)
     auto& client = session.client();
     const bool is_close = is_close_before_query(client.unread(), request);
     if ((!is_close && !continues_after_execute(client.unread().first(request.bytes))) ||
-        !has_standbys(client) || session.stream().has_inserted_sync())
+        session.stream().has_inserted_sync())
         return;
-    const auto length = is_close ? std::optional{request.bytes} : find_split(session);
+    std::optional<std::size_t> length;
+    if ((client.settings->load_balance_driver_transactions ||
+         session.record().tracker.has_standby_snapshot()) &&
+        has_standbys(client))
+        length = is_close ? std::optional{request.bytes} : find_split(session);
+    if (!length) length = find_split_before_snapshot(session, request);
     if (!length || *length > request.bytes) return;
     constexpr std::array sync{std::byte{'S'}, std::byte{0}, std::byte{0}, std::byte{0},
                               std::byte{4}};

@@ -16,12 +16,14 @@ inline bool may_be_batch(inspection_access session, const unit& request)
 {
     return request.type == unit::kind::extended &&
            (session.client().settings->load_balance_driver_transactions ||
+            session.transaction().status() == 'T' ||
             session.record().tracker.has_standby_snapshot());
 }
 
 /// Shortens `request` so that its reads share no request with a statement that only the primary
 /// can run: a BEGIN, setting or savepoint before them, or anything after them. Also separates a
-/// Query from the Close messages before it.
+/// Query from the Close messages before it. In any configuration, splits after a SET TRANSACTION or
+/// LOCK that a prepared statement follows.
 void split_batch(batch_access session, unit& request);
 
 /// Returns true if the incomplete request in the input has nothing that the client could notice

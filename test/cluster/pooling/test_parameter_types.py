@@ -196,6 +196,41 @@ def test_a_statement_whose_table_is_gone_fails_at_its_place_in_a_batch(cluster):
         "with a new result type": ("CREATE TABLE p AS SELECT real '1' AS v", ["SELECT 1"], "0A000")})
 
 
+def test_verifying_a_result_type_takes_no_early_snapshot(cluster):
+    def prepared_elsewhere(stage: Stage) -> tuple[wire.Wire, wire.Wire]:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v")
+        client, other = stage.client(), stage.client()
+        run(client, parse_describe("SELECT v FROM p", "s"))
+        run(other, "DEALLOCATE ALL")
+        return client, other
+
+    def before_statement(sql: str) -> bytes:
+        return wire.parse(sql) + wire.bind() + wire.execute() + bind_execute("s")
+
+    def run_case(stage: Stage, sql: str) -> None:
+        client, _ = prepared_elsewhere(stage)
+        run(client, "BEGIN")
+        answer = client.ask(before_statement(sql))
+        assert (answer.error, answer.rows, answer.kinds.count("Z")) == (None, [("1999",)], 1), answer.error
+        expect(client, "SHOW transaction_isolation", "serializable")
+
+    def run_lock(stage: Stage) -> None:
+        client, _ = prepared_elsewhere(stage)
+        stage.define("CREATE TABLE guard ()")
+        run(client, "BEGIN ISOLATION LEVEL REPEATABLE READ")
+        with stage.direct() as writer:
+            run(writer, "BEGIN", "LOCK guard", "UPDATE p SET v = 2000")
+            client.send(before_statement("LOCK guard"))
+            cluster.primary.wait_for_backends("wait_event_type = 'Lock'", 1)
+            run(writer, "COMMIT")
+        assert client.answer().rows == [("2000",)]
+
+    modes = DIRECT | ONE_CONNECTION | SESSIONS
+    play(cluster, run_case, modes, {"command": ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE",),
+                                    "parameter": ("SET transaction_isolation = serializable",)})
+    play(cluster, run_lock, modes)
+
+
 def test_execute_among_other_statements_fails_with_the_error_of_its_statement(cluster):
     def run_case(stage: Stage, before: str, tags: list[str]) -> None:
         stage.define("""CREATE TABLE "p'$$" AS SELECT 1999 AS v; CREATE TABLE q (v int)""")
