@@ -133,6 +133,8 @@ public:
     }
     /// The session that has shared it last; nobody: it is fresh.
     session_key last_holder{};
+    /// Code with unknown effects has run, or the server has reported a changed setting.
+    bool may_have_odd_settings = false;
     std::uint16_t numbers_version = 0;  ///< Its session's at its last nextval() here.
     clock::time_point previous_holder_left{};
     bool began_in_recovery = false;  ///< As a server has told that does not report in_hot_standby.

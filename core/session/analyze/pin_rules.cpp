@@ -96,6 +96,7 @@ void note_unknown_state(pinning_access session, server_link& link, doubt cause)
     link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
                                                  : residue::names_by_code);
     link.residue.add(residue::hidden_settings);
+    link.may_have_odd_settings = true;
     if (is_trusted(session.client(), cause)) return;
     session.work().now.is_sole_pin_cause = !session.pinning().is_pinned() &&
                                            !session.effects().search_path_may_differ() &&

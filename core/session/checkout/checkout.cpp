@@ -106,7 +106,7 @@ task<server_link*> check_out(connection_access session, const unit& request, uni
     auto& client = session.client();
     session.work().way.sends_deferred_begin = false;  // replayed state must follow the BEGIN
     for (bool has_lost_connection = false;;) {
-        auto* const link = co_await check_out_connection(session, route);
+        auto* const link = co_await check_out_connection(session, route, &request);
         if (!link || client.is_over()) co_return nullptr;
         // A cancel request that arrived during the wait would reach the server before the
         // statement, so cancel the statement here.

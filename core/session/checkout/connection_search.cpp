@@ -5,6 +5,7 @@
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/implicit_state.hpp"
+#include "core/session/checkout/inline_reset.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/rerouting.hpp"
 #include "core/session/checkout/shared_channels.hpp"
@@ -189,7 +190,8 @@ bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome)
     return false;
 }
 
-task<server_link*> prepare_connection(connection_access session, unit_route& route)
+task<server_link*> prepare_connection(connection_access session, unit_route& route,
+                                      const unit* request)
 {
     auto& lease = session.lease();
     auto& client = session.client();
@@ -249,6 +251,11 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
             link = co_await avoid_foreign_settings(session, *link);
             if (!link) continue;
         }
+        if (request && !has_transaction && !client.is_over() &&
+            may_reset_inline(session, *request, *link) &&
+            ready_connection(session, route.node, true) &&
+            !must_check_result_type(session, *request, *link))
+            co_return link;
         const bool is_unstarted =
             is_unstarted_transaction(session.record(), session.transaction(), lease);
         const auto state = co_await replay_state(session, *link);
@@ -281,11 +288,12 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
     co_return nullptr;
 }
 
-task<server_link*> check_out_connection(connection_access session, unit_route& route)
+task<server_link*> check_out_connection(connection_access session, unit_route& route,
+                                        const unit* request)
 {
     for (;;) {
         auto* link = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
-        if (!link) link = co_await prepare_connection(session, route);
+        if (!link) link = co_await prepare_connection(session, route, request);
         if (!link || session.client().is_over() ||
             !is_route_outdated(session.client(), session.transaction(), session.lease(), route,
                                *link))

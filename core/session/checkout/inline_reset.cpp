@@ -1,20 +1,44 @@
 #include "core/session/checkout/inline_reset.hpp"
 
+#include "core/session/analyze/verdicts.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "protocol/writer.hpp"
+#include "routing/effects/verdict.hpp"
 
 #include <algorithm>
-#include <array>
+#include <initializer_list>
 #include <string_view>
 
 namespace pgtorii::core {
 
 namespace {
 
-/// The transaction block keeps a failure of the request from undoing the reset.
-constexpr auto reset_statements = std::to_array<std::string_view>(
-    {"BEGIN", "RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL", "COMMIT"});
+struct reset_messages {
+    reset_messages(std::initializer_list<std::string_view> statements) : count(statements.size())
+    {
+        for (const auto sql : statements) out.parse({}, sql).bind({}, {}).execute({});
+        out.close_statement({});
+    }
+
+    std::size_t count;
+    protocol::message_buffer out;
+};
+
+/// Returns true if the reset may be part of the request's transaction, which halves its cost. Only
+/// an error then undoes it, and nothing must read the session's state from the server afterwards.
+bool may_reset_in_transaction(send_access session, const server_link& link)
+{
+    using routing::verdict;
+    const auto& facts = session.work().facts;
+    if (link.may_have_odd_settings || session.transaction().status() != 'I' || !facts ||
+        facts->is_multi() || session.effects().facts_may_be_stale())
+        return false;
+    const auto& statement = facts->first();
+    return (statement.kind == routing::statement_kind::select || routing::writes_rows(statement)) &&
+           !possible_effects(session, facts, link.node() == session.lease().main_node())
+                .leaves(~unsigned{verdict::sequence_values});
+}
 
 /// Returns true for one statement before which pgtorii sends no Sync of its own.
 bool is_plain_query(const routing::query_facts& facts)
@@ -54,13 +78,13 @@ bool may_reset_inline(analysis_access session, const unit& request, const server
 void queue_reset(send_access session, server_link& link)
 {
     using protocol::expected_kind;
-    static const auto messages = [] {
-        protocol::message_buffer out;
-        for (const auto sql : reset_statements) out.parse({}, sql).bind({}, {}).execute({});
-        return out.close_statement({}).take();
-    }();
-    link.output.append(messages);
-    for (std::size_t i = 0; i < reset_statements.size(); ++i) {
+    static const reset_messages shared{"RESET ROLE", "RESET ALL"};
+    static const reset_messages separate{"BEGIN", "RESET SESSION AUTHORIZATION", "RESET ROLE",
+                                         "RESET ALL", "COMMIT"};
+    const auto& reset = may_reset_in_transaction(session, link) ? shared : separate;
+    if (&reset == &separate) link.may_have_odd_settings = false;
+    link.output.append(reset.out.bytes());
+    for (std::size_t i = 0; i < reset.count; ++i) {
         for (const auto kind : {expected_kind::parse, expected_kind::bind, expected_kind::execute})
             link.ledger.expect(kind, begin_tag, true);
     }
@@ -69,6 +93,7 @@ void queue_reset(send_access session, server_link& link)
     link.settings = nullptr;
     link.settings_version = session.record().settings.version();
     session.work().now.has_sent_reset = true;
+    session.work().now.is_reset_undoable = &reset == &shared;
 }
 
 }  // namespace pgtorii::core

@@ -200,6 +200,7 @@ bool on_parameter(reply_access session, server_link& link, std::span<const std::
     if (parameter->name == "application_name")
         return on_application_name(session.client(), session.lease(), session.work(), link,
                                    parameter->value, reply);
+    link.may_have_odd_settings = true;
     session.lease().note_role(link.node(), parameter->name, parameter->value);
     // At any Sync, even an internal one, the server reports changes made by the client's
     // statements.

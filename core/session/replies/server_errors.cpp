@@ -188,6 +188,13 @@ bool rolls_back_ddl(inspection_access session, std::string_view sqlstate,
            std::ranges::count(classes, sqlstate.substr(0, 2)) > 0;
 }
 
+/// An error rolls back a reset that was sent with the request; see checkout/inline_reset.hpp.
+void note_reset_undone(server_link& link)
+{
+    link.settings = session_settings::with_unknown(link.settings);
+    link.settings_version = server_link::unknown_version;
+}
+
 }  // namespace
 
 bool on_error(reply_access session, server_link& link, std::span<const std::byte> body,
@@ -198,6 +205,8 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
+    if (work.now.is_reset_undoable && link.node() == work.now.node() && link.status == 'I')
+        note_reset_undone(link);
     // A recovery conflict may end the connection, also during an internal query before the request.
     if (reply.is_fatal && link.node() == work.now.node() &&
         work.retry_buffer.schedule_for_error(code))

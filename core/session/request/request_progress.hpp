@@ -141,6 +141,7 @@ public:
     bool has_commit_mark = false;     ///< resolve_commits has added a transaction ID query.
     bool has_sent_deferred_begin = false;  ///< A deferred BEGIN was sent before the request.
     bool has_sent_reset = false;           ///< So was a reset; see checkout/inline_reset.hpp.
+    bool is_reset_undoable = false;        ///< It is part of the request's transaction.
     bool has_earlier_snapshot = false;  ///< An earlier request has taken the snapshot on a standby.
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.

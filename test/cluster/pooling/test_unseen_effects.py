@@ -86,7 +86,7 @@ def test_no_statement_runs_behind_a_reset_that_has_failed(cluster):
     insert = "INSERT INTO seen VALUES (current_setting('app.t', true))"
     cluster.run("CREATE TABLE seen (tenant text)")
     starts = ((), ("SET work_mem = '5MB'",))
-    for spoiled, form, start in itertools.product((b"RESET SESSION", b"RESET ALL"), (query, wire.ask), starts):
+    for spoiled, form, start in itertools.product((b"RESET ROLE", b"RESET ALL"), (query, wire.ask), starts):
         define_enter(cluster, "")
         with (SpoilingRelay(target=cluster.primary.port) as relay,
               Gate(cluster, **ONE_CONNECTION, backend_port0=relay.port) as gate,
