@@ -57,6 +57,7 @@ const queued_request& resume_queued(send_access session, server_link& link)
     session.transaction().enter_request(work.pipeline->main_node());
     begin_sending(session, link, framed, request.bytes());
     work.now.send_to(link.node());
+    session.pinning().note_request(session.home().loop.now());
     if (session.client().catalog().has_changed_since(work.way.catalog_revision))
         link.residue.add(residue::hidden_settings);
     // DISCARD SEQUENCES can be due here only if catalog facts have expired since the request was

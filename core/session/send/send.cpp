@@ -1,6 +1,7 @@
 #include "core/session/send/send.hpp"
 
 #include "core/base/time_limits.hpp"
+#include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/inline_reset.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/state_replay.hpp"
@@ -172,7 +173,11 @@ void send_request(send_access session, server_link& link, const unit& request)
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
     link.residue.add(residue::client_requests);
-    session.pinning().note_request(link.last_request_at);
+    // Leading SET commands fire no trigger, and their connection may yet be exchanged.
+    if (session.pinning().last_request_at() != clock::time_point::min() ||
+        session.lease().shares_connections() || !request.is_whole ||
+        !cannot_see_custom_settings(transaction, work))
+        session.pinning().note_request(link.last_request_at);
     if (resets) queue_reset(session, link);
     if (begins) queue_begin(session, link);
     if (request.type != unit::kind::query && work.way.is_single_statement)

@@ -165,3 +165,17 @@ def test_a_query_that_ends_a_failed_transaction_finds_its_statement_despite_sett
                     discarding.query("DISCARD ALL")
                 assert outcome(client, end) == outcome(direct, end)
         assert other.query("SHOW application_name").one != "inside"
+
+
+def test_a_session_that_has_only_run_set_may_exchange_its_connection(cluster):
+    """Its first connection has another session's custom setting, and the database has a trigger that leaves state."""
+    cluster.run("""CREATE TABLE stamped (i int); CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql
+            AS $$BEGIN PERFORM set_config('app.stamp', 'x', false); RETURN NEW; END$$;
+        CREATE TRIGGER stamp AFTER INSERT ON stamped FOR EACH ROW EXECUTE FUNCTION stamp()""")
+    with Gate(cluster, pool_mode="session", num_init_children=1, worker_threads=1) as gate:
+        with gate.wire() as first:
+            first.query("SET app.stamp = 'x'")
+        with gate.wire() as second:
+            second.query("SET work_mem = '9MB'")
+            assert second.query("SELECT current_setting('app.stamp', true), count(*) FROM t").rows[0][0] is None
+    cluster.run("DROP FUNCTION stamp CASCADE")
