@@ -170,6 +170,17 @@ bool wants_primary_checked(analysis_access session, const unit_route& route)
     // A rollback could restore state that the check has found to be gone.
     if (session.transaction().status() != 'I' && session.record().tracker.has_known_state())
         return false;
+    // The check takes the snapshot, which must not precede these statements.
+    const auto precedes_snapshot = [](const request_message& item) {
+        if (!item.statement || !item.statement->facts) return false;
+        const auto& facts = item.statement->facts->first();
+        return facts.kind == statement_kind::set_transaction ||
+               facts.kind == statement_kind::lock ||
+               (facts.kind == statement_kind::set && routing::is_transaction_setting(facts.name));
+    };
+    if (session.transaction().status() != 'I' &&
+        std::ranges::any_of(session.work().items, precedes_snapshot))
+        return false;
     if (route.choice.target == target::balanced) return route.node != session.lease().main_node();
     const auto& facts = session.work().facts;
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&

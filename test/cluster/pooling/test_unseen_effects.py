@@ -179,3 +179,14 @@ def test_a_session_that_has_only_run_set_may_exchange_its_connection(cluster):
             second.query("SET work_mem = '9MB'")
             assert second.query("SELECT current_setting('app.stamp', true), count(*) FROM t").rows[0][0] is None
     cluster.run("DROP FUNCTION stamp CASCADE")
+
+
+def test_the_state_check_does_not_precede_set_transaction(cluster):
+    statements = ("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY", "TABLE t")
+    batch = b"".join(parse(each) + bind() + execute() for each in statements)
+    cluster.run("CREATE PROCEDURE become(r text) LANGUAGE plpgsql"
+                " AS $$BEGIN PERFORM set_config('role', r, false); END$$")
+    with Gate(cluster, **ONE_CONNECTION, memory_cache_enabled="on") as gate, gate.wire() as client:
+        client.ask(wire.ask("CALL become($1)", "other"))
+        client.send(query("BEGIN"), batch, SYNC)
+        assert [client.answer().error for _ in range(2)] == [None, None]
