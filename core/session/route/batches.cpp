@@ -2,6 +2,8 @@
 
 #include "core/session/analyze/request_outline.hpp"
 #include "core/settings/setting_kinds.hpp"
+#include "protocol/byte_reader.hpp"
+#include "routing/sql/builtin_names.hpp"
 
 #include <algorithm>
 #include <array>

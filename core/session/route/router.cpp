@@ -7,6 +7,7 @@
 #include "core/session/route/standby_transactions.hpp"
 #include "core/session/route/transaction_rules.hpp"
 #include "routing/catalog/code_summary.hpp"
+#include "routing/sql/builtin_names.hpp"
 
 #include <algorithm>
 #include <utility>
