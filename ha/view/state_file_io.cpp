@@ -36,6 +36,7 @@ bool exchange_with_spare(const std::string& path, const std::string& spare, std:
     const runtime::descriptor file{
         ::open(spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)};
     struct stat status{};
+    if (::lstat(path.c_str(), &status) != 0 || !is_own_file(status)) return false;
     // Until the last exchange is durable, a crash could make this spare the state file again.
     return directory.is_open() && ::fsync(directory.get()) == 0 && file.is_open() &&
            ::fstat(file.get(), &status) == 0 && is_own_file(status) &&
