@@ -32,7 +32,8 @@ def test_the_database_of_the_checks_can_be_copied(cluster):
             with cluster.primary.session() if is_direct else gate.session() as admin:
                 admin.run("CREATE DATABASE copy TEMPLATE checks")
             direct.run("DROP DATABASE copy")
-            assert gate.nodes()[0]["status"] == "up"
+            gate.wait_for_status(0, "up")  # it is "waiting" until the first login has been noticed
+            assert "is down" not in gate.log.since()
 
 
 def test_the_database_of_the_checks_can_be_dropped_soon_after_it_was_missing(cluster):
