@@ -8,7 +8,10 @@ import threading
 import harness
 import wire
 
-SCHEMA = "CREATE TABLE entries (writer int, number int, PRIMARY KEY (writer, number))"
+# A DO block in place of the function would end its session if the primary were lost meanwhile.
+SCHEMA = """CREATE TABLE entries (writer int, number int, PRIMARY KEY (writer, number));
+    CREATE FUNCTION rest() RETURNS void LANGUAGE plpgsql
+        AS $$BEGIN RAISE NOTICE 'running'; PERFORM pg_sleep(15); END$$"""
 ADDRESS = "127.0.2.1"  # the source address of all clients
 WRITERS, READERS = 3, 6
 DISCONNECTED = "disconnected"
@@ -93,7 +96,7 @@ class Reader(Client):
 
 class Canceler(Client):
     def step(self) -> None:
-        self.ask(wire.query("DO $$ BEGIN RAISE NOTICE 'running'; PERFORM pg_sleep(15); END $$"), until="NZ")
+        self.ask(wire.query("SELECT rest()"), until="NZ")
         with self.connect() as second:
             second.send(wire.cancel_request(self.wire.pid, self.wire.secret)).read_to_end()
         assert self.ask(b"", expected="57014").error, "the statement was not canceled"
