@@ -69,6 +69,12 @@ link_opener::step link_opener::fail(std::string why)
     return step::over;
 }
 
+void link_opener::note_growth(bool is_possible)
+{
+    link_pool::note_growth(*link_.home(), is_possible);
+    outcome_.has_stopped_growth = !is_possible;
+}
+
 void link_opener::update_pool_after_login()
 {
     if (!home_.links.note_login(link_, link_.node() == home_.view->primary)) return;

@@ -63,6 +63,7 @@ private:
     bool use_newest_password();
     bool retry_with_newest_password();
     void note_password();
+    void note_growth(bool is_possible);
     void use_password_command(const ha::node_view& node);
     step advance_with_command();
     step give_up_on_command(const std::string& failure);

@@ -63,7 +63,7 @@ bool link_opener::evaluate_login()
     } else if (attempts_->wanted()->id() != link_.home()->defaults_id) {
         home_.links.move_to_successor(link_, attempts_->wanted());
     }
-    if (is_primary) link_pool::note_growth(*link_.home(), verdict != impossible);
+    if (is_primary) note_growth(verdict != impossible);
     return true;
 }
 

@@ -85,7 +85,7 @@ void link_opener::note_password()
     const bool is_proven = outcome_.is_proven;
     outcome_.is_proven &= is_own;  // nothing is proven about the password of the pool's clients
     if (!of->family || command_ || !secrets_.current || link_.node() != home_.view->primary) return;
-    if (outcome_.is_wrong_password() && !is_for_new_session_) link_pool::note_growth(*of, false);
+    if (outcome_.is_wrong_password() && !is_for_new_session_) note_growth(false);
     if (outcome_.what != opening::outcome::ready || !is_proven) return;
     if (is_own)
         home_.links.note_password(link_, secrets_.current);

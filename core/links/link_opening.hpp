@@ -30,6 +30,8 @@ struct opening {
     protocol::pg_error error;
     bool is_proven = false;          ///< Of `ready`: the server has asked for the secret.
     std::optional<challenge> asked;  ///< Of `challenged`: what for; nothing: for what nobody has.
+    /// The pool was marked as unable to grow. Another login may already have lifted the mark.
+    bool has_stopped_growth = false;
 
     bool is_wrong_password() const { return what == outcome::refused && error.sqlstate == "28P01"; }
 

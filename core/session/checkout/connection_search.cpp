@@ -47,6 +47,10 @@ task<opening> obtain_connection(client& client, lease& lease, int node, bool mus
     constexpr std::chrono::seconds password_wait{5};
     auto& cluster = client.cluster();
     const auto began = clock::now();
+    // An idle connection may be unfit for this session, or go to another one. Each login that then
+    // fails doubles the time for which idle connections are ignored.
+    std::chrono::milliseconds backoff{10};
+    auto ignores_idle_until = began;
     for (;;) {
         const auto pool = client.pool;
         const auto may_wait = [&] {
@@ -56,19 +60,16 @@ task<opening> obtain_connection(client& client, lease& lease, int node, bool mus
                         ? waited < password_wait
                         : waited < connection_wait && cluster.links.has_link(*pool, node));
         };
-        while (pool->cannot_grow() && may_wait() && !cluster.links.has_parked(*pool, node)) {
+        while (pool->cannot_grow() && may_wait() &&
+               (clock::now() < ignores_idle_until || !cluster.links.has_parked(*pool, node))) {
             if (cluster.links.has_link(*pool, node)) cluster.recall_idle();
             runtime::deadline pause{client.events, event_pause};
             cluster.loop.arm(pause, std::chrono::milliseconds{2});
             client.note(co_await client.wait());
         }
-        const bool has_waited = pool->cannot_grow();
         auto outcome = co_await lease.obtain(node, must_be_unused, ignores_custom_settings);
-        const bool may_change =
-            outcome.what == opening::outcome::other_defaults || outcome.is_wrong_password();
-        if (!may_change || !may_wait() || !pool->cannot_grow() ||
-            (has_waited && cluster.links.has_parked(*pool, node)))
-            co_return outcome;
+        if (!outcome.has_stopped_growth || !may_wait()) co_return outcome;
+        ignores_idle_until = clock::now() + std::exchange(backoff, 2 * backoff);
     }
 }
 

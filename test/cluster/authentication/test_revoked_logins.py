@@ -168,6 +168,20 @@ def test_open_sessions_use_the_newest_password_of_their_role(cluster):
                     assert [login_sqlstate(gate, user, old) for _ in range(2)] == ["28P01"] * 2
 
 
+def test_a_session_waits_for_the_new_password_beside_a_connection_that_it_cannot_use(cluster):
+    create_roles(cluster, "picky")
+    with proxy_and_connector(cluster, auth_query=AUTH_QUERY, weights=(1, 0), worker_threads=1) as (_, connect):
+        client, other = connect("picky"), connect("picky")
+        assert other.query(f"SET app.tenant = 'a'; {WRITE}").tags == ["SET", "INSERT 0 1"]
+        cluster.run("ALTER ROLE picky PASSWORD 'two'")
+        mark = cluster.primary.log.mark()
+        client.send(wire.query("SELECT current_setting('app.tenant', true) IS NULL"))
+        harness.wait_until(lambda: cluster.primary.log.since(mark).count("password authentication failed") >= 3,
+                           "the session keeps trying")
+        connect("picky", "two")
+        assert client.answer().one == "t"
+
+
 def test_a_session_gets_no_password_of_another_role_with_its_name(cluster):
     create_roles(cluster, "replaced")
     with proxy_and_connector(cluster, auth_query=AUTH_QUERY, role_check_period=0) as (_, connect):
