@@ -44,6 +44,14 @@ void server_link::doubt_mark_statement()
     if (found != statements.end() && found->second.id == mark_statement) found->second = {};
 }
 
+void server_link::doubt_reset_statements()
+{
+    for (const auto& each : reset_statements()) {
+        const auto found = statements.find(each.name);
+        if (found != statements.end() && found->second.id == catalog_statement) found->second = {};
+    }
+}
+
 void server_link::settle_unit(bool has_failed)
 {
     // Statements of ours that went out in front of the unit have a ReadyForQuery of their own: what

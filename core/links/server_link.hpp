@@ -126,6 +126,8 @@ public:
     }
     /// Unknown code may have dropped or replaced the prepared mark.
     void doubt_mark_statement();
+    /// Unknown code may have dropped or replaced the reset_statements().
+    void doubt_reset_statements();
     /// ReadyForQuery has come.
     void note_unit_end(bool has_failed)
     {

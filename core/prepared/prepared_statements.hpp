@@ -7,6 +7,7 @@
 #include "core/settings/session_settings.hpp"
 #include "routing/sql/statement_facts.hpp"
 
+#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -112,6 +113,20 @@ inline constexpr std::uint64_t mark_statement = ~std::uint64_t{0};
 /// The names and the id of the queries of catalog lookups.
 inline constexpr std::string_view catalog_statement_prefix = "pgtorii_catalog_";
 inline constexpr std::uint64_t catalog_statement = mark_statement - 1;
+
+struct reset_statement {
+    std::string name;
+    std::string_view sql;
+};
+
+/// Returns the statements that reset a connection after user code, in order. They stay prepared
+/// with the id `catalog_statement`.
+inline const std::array<reset_statement, 2>& reset_statements()
+{
+    static const std::array<reset_statement, 2> all{
+        {{"pgtorii_reset_role", "RESET ROLE"}, {"pgtorii_reset_all", "RESET ALL"}}};
+    return all;
+}
 
 /// The shape of a statement without a result.
 inline constexpr std::uint64_t no_result_shape = 1;

@@ -91,6 +91,7 @@ void mark_unknown_state(const lease& lease, pending_effects& effects, server_lin
 void note_unknown_state(pinning_access session, server_link& link, doubt cause)
 {
     link.doubt_mark_statement();
+    link.doubt_reset_statements();
     if (routing::is_unlikely(cause) && !needs_effect_analysis(session.client(), session.lease()))
         return;
     link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers

@@ -14,18 +14,52 @@ namespace pgtorii::core {
 
 namespace {
 
-struct reset_messages {
-    reset_messages(std::initializer_list<std::string_view> statements) : count(statements.size())
-    {
-        for (const auto sql : statements) out.parse({}, sql).bind({}, {}).execute({});
-        out.close_statement({});
+using protocol::expected_kind;
+
+void expect(server_link& link, std::initializer_list<expected_kind> kinds)
+{
+    for (const auto kind : kinds) link.ledger.expect(kind, begin_tag, true);
+}
+
+/// Queues the reset as a transaction of its own.
+void queue_separate_reset(server_link& link, protocol::message_buffer& out)
+{
+    for (const std::string_view sql :
+         {"BEGIN", "RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL", "COMMIT"}) {
+        out.parse({}, sql).bind({}, {}).execute({});
+        expect(link, {expected_kind::parse, expected_kind::bind, expected_kind::execute});
     }
+    out.close_statement({});
+    expect(link, {expected_kind::close});
+    link.statements.erase(std::string{});
+    link.may_have_odd_settings = false;
+}
 
-    std::size_t count;
-    protocol::message_buffer out;
-};
+/// Queues the reset as the start of the request's transaction.
+void queue_prepared_reset(server_link& link, protocol::message_buffer& out)
+{
+    for (const auto& [name, sql] : reset_statements()) {
+        if (auto& entry = link.statements[name]; entry.id != catalog_statement) {
+            out.close_statement(name).parse(name, sql);
+            expect(link, {expected_kind::close, expected_kind::parse});
+            entry = {.id = catalog_statement};
+        }
+        out.bind({}, name).execute({});
+        expect(link, {expected_kind::bind, expected_kind::execute});
+    }
+}
 
-/// Returns true if the reset may be part of the request's transaction, which halves its cost. Only
+/// Returns true if the request could notice the prepared statements of the reset.
+bool may_notice_reset_statements(const session_record& record,
+                                 const routing::statement_facts& statement)
+{
+    return statement.effects_unknown || statement.lists_statements || statement.runs_texts ||
+           std::ranges::any_of(reset_statements(), [&record](const auto& each) {
+               return record.prepared.find(each.name) != nullptr;
+           });
+}
+
+/// Returns true if the reset may be part of the request's transaction, which costs far less. Only
 /// an error then undoes it, and nothing must read the session's state from the server afterwards.
 bool may_reset_in_transaction(send_access session, const server_link& link)
 {
@@ -36,6 +70,7 @@ bool may_reset_in_transaction(send_access session, const server_link& link)
         return false;
     const auto& statement = facts->first();
     return (statement.kind == routing::statement_kind::select || routing::writes_rows(statement)) &&
+           !may_notice_reset_statements(session.record(), statement) &&
            !possible_effects(session, facts, link.node() == session.lease().main_node())
                 .leaves(~unsigned{verdict::sequence_values});
 }
@@ -77,23 +112,18 @@ bool may_reset_inline(analysis_access session, const unit& request, const server
 
 void queue_reset(send_access session, server_link& link)
 {
-    using protocol::expected_kind;
-    static const reset_messages shared{"RESET ROLE", "RESET ALL"};
-    static const reset_messages separate{"BEGIN", "RESET SESSION AUTHORIZATION", "RESET ROLE",
-                                         "RESET ALL", "COMMIT"};
-    const auto& reset = may_reset_in_transaction(session, link) ? shared : separate;
-    if (&reset == &separate) link.may_have_odd_settings = false;
-    link.output.append(reset.out.bytes());
-    for (std::size_t i = 0; i < reset.count; ++i) {
-        for (const auto kind : {expected_kind::parse, expected_kind::bind, expected_kind::execute})
-            link.ledger.expect(kind, begin_tag, true);
-    }
-    link.ledger.expect(expected_kind::close, begin_tag, true);
-    link.statements.erase(std::string{});
+    const bool is_in_transaction = may_reset_in_transaction(session, link);
+    auto& out = session.home().replies;
+    if (is_in_transaction)
+        queue_prepared_reset(link, out);
+    else
+        queue_separate_reset(link, out);
+    link.output.append(out.bytes());
+    out.clear();
     link.settings = nullptr;
     link.settings_version = session.record().settings.version();
     session.work().now.has_sent_reset = true;
-    session.work().now.is_reset_undoable = &reset == &shared;
+    session.work().now.is_reset_undoable = is_in_transaction;
 }
 
 }  // namespace pgtorii::core

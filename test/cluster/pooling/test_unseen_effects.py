@@ -104,6 +104,35 @@ def test_no_statement_runs_behind_a_reset_that_has_failed(cluster):
         assert cluster.primary.one("SELECT count(*) FROM seen WHERE tenant = 'A'") == 0, (spoiled, start)
 
 
+def test_the_statements_of_the_reset_are_neither_seen_nor_missed(cluster):
+    define_enter(cluster, "")
+    cluster.run("CREATE FUNCTION run(sql text) RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE sql; END$$")
+    uses = ("TABLE pg_prepared_statements", "DEALLOCATE ALL", "DISCARD ALL", "SELECT run('DEALLOCATE ALL')",
+            "DO $$BEGIN DEALLOCATE ALL; END$$", "PREPARE pgtorii_reset_all AS SELECT 7", "EXECUTE pgtorii_reset_all")
+    for form in (query, wire.ask):
+        with (Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as first, gate.wire() as second,
+              wire.Wire(cluster.primary.port).log_in(user="postgres") as direct):
+            for use in uses:
+                for _ in range(2):
+                    assert first.query("SELECT enter('A')").error is None
+                    assert second.ask(form(STATE)).one == "postgres|postgres|0", use
+                first.query("SELECT enter('A')")
+                got, wanted = (each.ask(form(use)) for each in (second, direct))
+                assert (got.error, got.rows) == (None, wanted.rows), use
+
+
+def test_no_setting_is_left_by_replaced_code_that_drops_the_statements_of_the_reset(cluster):
+    define_enter(cluster, "")
+    with Gate(cluster, **ONE_CONNECTION) as gate, gate.wire() as first, gate.wire() as second:
+        for _ in range(2):
+            first.query("SELECT enter('A')")
+            second.query(STATE)
+        define_enter(cluster, "DEALLOCATE ALL; PERFORM set_config('app.t', t, false);")
+        first.query("SELECT enter('A')")
+        assert second.query("DELETE FROM t WHERE current_setting('app.t', true) = 'A'").tags == ["DELETE 0"]
+        assert second.query(STATE).one == "postgres|postgres|0"
+
+
 def test_a_text_with_a_syntax_error_pins_nothing(cluster):
     typos = ("SET app.t = 'O'Neil'", "SET app.user = 'x'", "UPDATE t SET t.i = 1 WHER j = 2", "SET app.t = 1; SELEC")
     for policy in ("audit", "pin"):
