@@ -317,9 +317,13 @@ reason functions(const question& asked)
     // What code sets on a standby is found by asking that server, and brought to the others. That
     // can be done only between transactions, and only for settings.
     const auto found = verdict_of(*asked.work, catalog);
-    const bool may_set = found.leaves(verdict::set_by_code) ||
-                         ((asked.session.in_transaction || asked.session.in_pipeline) &&
-                          found.leaves(verdict::anything));
+    // The function lists vouch only for the functions that the query names.
+    const bool is_unvouched = catalog->calls_volatile_function &&
+                              (catalog->reading_runs_code || !asked.work->calls_unknown_function);
+    const bool may_set =
+        found.leaves(verdict::set_by_code) ||
+        ((asked.session.in_transaction || asked.session.in_pipeline || is_unvouched) &&
+         found.leaves(verdict::anything));
     return may_set ? reason::writing_function : reason::read_balanced;
 }
 

@@ -56,6 +56,16 @@ def test_an_implicit_currval_never_returns_another_sessions_value(cluster):
     }, num_init_children=1, **NO_CATALOG_CHECKS)
 
 
+def test_the_function_lists_do_not_vouch_for_unknown_code_behind_a_name(cluster):
+    lock = "DECLARE got boolean; BEGIN EXECUTE 'SELECT pg_try_advisory' || '_lock(7)' INTO got; RETURN got; END"
+    cluster.run(function("unseen(int) RETURNS boolean", lock) + "CREATE VIEW unseen_view AS SELECT unseen(1);"
+                "CREATE OPERATOR @@! (FUNCTION = unseen, RIGHTARG = int)")
+    with (Gate(cluster, weights=(0, 1), write_function_list="unseen") as gate, cluster.primary.session() as holder):
+        holder.run("SELECT pg_advisory_lock(7)")
+        assert [gate.one(sql) for sql in ("TABLE unseen_view", "SELECT @@! 1")] == [False, False]
+    cluster.run("DROP FUNCTION unseen CASCADE")
+
+
 def test_refresh_inside_a_function_invalidates_cached_results(cluster):
     def run_case(stage, definitions, *more):
         stage.define(COUNTER_TABLE + "CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX ON m (v);"
