@@ -3,6 +3,7 @@
 #include "admin/check/rehearsal_facts.hpp"
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/server_problems.hpp"
+#include "admin/problems/server_survey.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/login/credential.hpp"
 #include "ha/view/cluster_config.hpp"
@@ -41,13 +42,6 @@ struct user_privileges {
     bool is_alter_system_off = false;
 };
 
-/// The server settings that pg_rewind requires. A member is nullopt if it could not be read.
-struct rewind_facts {
-    std::optional<bool> wal_logs_hint_bits;  ///< Data checksums or wal_log_hints are on.
-    std::optional<bool> writes_full_pages;
-    std::optional<bool> keeps_wal;  ///< wal_keep_size or restore_command is set.
-};
-
 /// The server settings that a failover depends on and the replication check does not read.
 struct replication_facts {
     int version = 0;  ///< server_version_num, or 0 if the server did not respond.
@@ -67,7 +61,7 @@ struct server_facts {
     std::optional<user_privileges> rights;  ///< Nullopt if the privileges could not be read.
     /// Pgtorii's logins with another user or database than that of `role_check`.
     std::vector<attempt> other_logins;
-    rewind_facts rewind{};
+    problems::server_survey survey{};
     replication_facts replication{};
     rehearsal_facts rehearsal{};
 };

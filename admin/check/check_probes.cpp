@@ -47,11 +47,6 @@ constexpr std::chrono::seconds password_tests_timeout{20};  // for all users tog
 constexpr std::chrono::seconds memcached_timeout{2};
 constexpr std::chrono::seconds watchdog_timeout{3};
 constexpr std::size_t tested_password_count_max = 200;
-constexpr const char* rewind_settings_query =
-    "SELECT pg_catalog.bool_or(name IN ('data_checksums', 'wal_log_hints')),"
-    " pg_catalog.bool_or(name = 'full_page_writes'),"
-    " pg_catalog.bool_or(name IN ('wal_keep_size', 'wal_keep_segments', 'restore_command'))"
-    " FROM pg_catalog.pg_settings WHERE setting NOT IN ('off', '0', '')";
 
 std::optional<bool> bool_column(const ha::sql_connection& connection, std::size_t column)
 {
@@ -348,9 +343,7 @@ private:
             server.rights = user_privileges{*is_superuser, *sees_statistics,
                                             *is_superuser &&
                                                 !server.role_check.observed.facts.may_alter_system};
-        co_await connection.ask(rewind_settings_query);
-        server.rewind = {bool_column(connection, 0), bool_column(connection, 1),
-                         bool_column(connection, 2)};
+        server.survey = co_await problems::survey_server(connection);
         if (conf_.cluster.compares_histories())
             server.replication = co_await read_replication_facts(connection);
     }

@@ -8,9 +8,6 @@
 
 namespace pgtorii::admin::check {
 
-/// Reports the settings that would keep pg_rewind from repairing a former primary.
-std::vector<config::diagnostic> check_rejoin(const configuration& conf, const cluster_facts& facts);
-
 /// The password files of `pgtorii rejoin` that `pgtorii init` puts beside pgpool.conf.
 inline constexpr const char* rejoin_pgpass_name = "rejoin.pgpass";
 inline constexpr const char* rejoin_pcppass_name = "rejoin.pcppass";

@@ -1,5 +1,6 @@
 #include "admin/check/check_state.hpp"
 
+#include "admin/problems/failover_problems.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/consensus/consensus_file.hpp"
 #include "ha/failover/failover_candidate.hpp"
@@ -19,27 +20,18 @@ namespace {
 
 using config::severity;
 
+constexpr clock::time_point probed_at{std::chrono::hours{1}};
+
 class state_checker {
 public:
-    state_checker(const configuration& conf, const cluster_facts& facts, const stored_state& stored,
-                  bool is_running)
+    state_checker(const configuration& conf, const stored_state& stored, bool is_running)
         : conf_(conf),
           stored_(stored),
           path_(ha::work_file(conf.values, ha::failover_file::name)),
-          evidence_(evidence_of(conf, facts, probed_at)),
-          is_running_(is_running)
+          evidence_(stored.evidence),
+          is_running_(is_running),
+          record_(stored.decided)
     {
-        evidence_.had_primary = false;
-        for (auto& each : evidence_.servers) {
-            each.is_detached = stored.record.node(each.id()).state == ha::node_state::detached;
-            each.is_lost = each.is_lost || each.is_detached;
-        }
-        // Simulate the first failover decision after startup, without executing its actions.
-        auto config = conf.cluster;
-        config.failover.asks_patroni = false;
-        ha::failover_machine machine{stored.record, probed_at};
-        static_cast<void>(machine.step(evidence_, config, {probed_at, {}}));
-        record_ = machine.record();
     }
 
     std::vector<config::diagnostic> run()
@@ -68,8 +60,6 @@ public:
     }
 
 private:
-    static constexpr clock::time_point probed_at{std::chrono::hours{1}};
-
     static std::string_view without_period(std::string_view sentence)
     {
         if (sentence.ends_with('.')) sentence.remove_suffix(1);
@@ -187,21 +177,23 @@ private:
             report(problems::detached_node(server.id()));
         else if (stays_down)
             warn("node gets no sessions: it is marked down in pgpool_status", attach);
-        for (const auto& each : problems::find_replay_problems(server, record_)) report(each);
+        for (const auto& each :
+             problems::find_replay_problems(server, evidence_.find(record_.primary), record_))
+            report(each);
     }
 
     const configuration& conf_;
     const stored_state& stored_;
     std::string path_;
-    ha::cluster_evidence evidence_;
+    const ha::cluster_evidence& evidence_;
     bool is_running_;
-    ha::cluster_record record_;
+    const ha::cluster_record& record_;
     std::vector<config::diagnostic> findings_;
 };
 
 }  // namespace
 
-stored_state read_stored_state(const configuration& conf)
+stored_state read_stored_state(const configuration& conf, const cluster_facts& facts)
 {
     const auto memory = ha::read_persistent_state(
         ha::read_work_file(ha::work_file(conf.values, ha::failover_file::name),
@@ -209,18 +201,39 @@ stored_state read_stored_state(const configuration& conf)
     auto statuses =
         ha::read_status_file(ha::read_work_file(ha::work_file(conf.values, ha::status_file::name)));
     if (statuses.has_no_node_up) statuses.nodes.clear();
-    stored_state stored{ha::record_of(memory.state), memory.memory == ha::file_condition::lost};
+    stored_state stored{.record = ha::record_of(memory.state),
+                        .is_corrupt = memory.memory == ha::file_condition::lost,
+                        .evidence = evidence_of(conf, facts, probed_at)};
     ha::apply_statuses(stored.record, statuses.nodes, conf.cluster);
     ha::reset_discovered_nodes(stored.record, conf.cluster);
     stored.record.has_history = stored.record.has_history && stored.record.primary >= 0;
     if (conf.cluster.compares_histories()) ha::renumber_nodes(stored.record, conf.cluster);
+    stored.evidence.had_primary = false;
+    for (auto& each : stored.evidence.servers) {
+        each.is_detached = stored.record.node(each.id()).state == ha::node_state::detached;
+        each.is_lost = each.is_lost || each.is_detached;
+    }
+    auto config = conf.cluster;
+    config.failover.asks_patroni = false;
+    ha::failover_machine machine{stored.record, probed_at};
+    static_cast<void>(machine.step(stored.evidence, config, {probed_at, {}}));
+    stored.decided = machine.record();
     return stored;
 }
 
-std::vector<config::diagnostic> check_state(const configuration& conf, const cluster_facts& facts,
-                                            const stored_state& stored, bool is_running)
+ha::failover_forecast forecast_of(const configuration& conf, const stored_state& stored)
 {
-    return state_checker{conf, facts, stored, is_running}.run();
+    // With synchronous_mode, a running pgtorii would first list the synchronous standbys.
+    const auto& listed = stored.record.sync;
+    if (conf.cluster.failover.owns_standby_names() && (!listed.is_owned || listed.count == 0))
+        return {};
+    return problems::forecast_of(conf, stored.evidence, stored.decided);
+}
+
+std::vector<config::diagnostic> check_state(const configuration& conf, const stored_state& stored,
+                                            bool is_running)
+{
+    return state_checker{conf, stored, is_running}.run();
 }
 
 }  // namespace pgtorii::admin::check

@@ -17,6 +17,8 @@
 #include "admin/check/rehearsal.hpp"
 #include "admin/cli/check_config.hpp"
 #include "admin/problems/certificate_problems.hpp"
+#include "admin/problems/failover_problems.hpp"
+#include "admin/problems/notices.hpp"
 #include "admin/problems/suggestions.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/control/pid_file.hpp"
@@ -46,6 +48,16 @@ check::configuration configuration_of(const core::command_line& call,
             .written = written,
             .values = std::move(values),
             .cluster = std::move(cluster)};
+}
+
+std::vector<problems::problem> find_notices(const check::configuration& conf,
+                                            const check::cluster_facts& facts,
+                                            const check::stored_state& stored)
+{
+    problems::server_surveys surveys;
+    for (const auto& each : facts.servers) surveys[each.node] = each.survey;
+    return problems::find_server_notices(conf, stored.evidence, stored.decided, surveys,
+                                         std::chrono::system_clock::now());
 }
 
 }  // namespace
@@ -83,7 +95,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         add_risks(check::check_commands(conf, account));
         if (checks_this_host && !call.is_witness) add(check::check_watchdog(conf, account));
         add(check::check_secrets(conf, facts));
-        const auto stored = check::read_stored_state(conf);
+        const auto stored = check::read_stored_state(conf, facts);
         add(check::check_cluster(conf, facts, stored.record));
         add(check::as_findings(
             conf, problems::find_expiring_certificates(problems::certificates_of(read.tls),
@@ -92,20 +104,24 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         add(check::check_pooling(conf, facts));
         add(check::check_unknown_passwords(conf, facts, *read.login));
         if (checks_this_host && !call.is_witness)
-            add_risks(check::check_state(conf, facts, stored, account.is_running));
+            add_risks(check::check_state(conf, stored, account.is_running));
         if (checks_this_host) add_risks(check::check_peers(conf, facts, account.is_running));
         if (checks_this_host) add(check::check_load_balancing(conf, facts, account.is_running));
         add(check::check_failover(conf, facts));
         add_risks(check::check_synchronous(conf, facts, stored.record));
         add_risks(check::check_slots(conf, facts, stored.record));
-        add(check::check_rejoin(conf, facts));
+        const auto forecast = check::forecast_of(conf, stored);
+        if (const auto obstacle = problems::find_failover_obstacle(conf, forecast, stored.decided);
+            obstacle && !problems::find_zero_priorities(stored.evidence))
+            add_risks({check::as_finding(conf, *obstacle, conf.file)});
+        add(check::as_findings(conf, find_notices(conf, facts, stored)));
         add(check::check_rejoin_credentials(conf, facts, call.pcp_file, read.tls.servers));
         if (const auto closed = problems::find_hba_rejecting_all(conf.values, *read.login))
             add({check::as_finding(conf, *closed, call.hba_file)});
         add(check::check_logins(conf, facts));
         add(check::check_recovery(conf, facts));
         add(check::check_lookup_rules(conf, *read.login));
-        auto rehearsed = check::rehearse_failovers(conf, facts, risks);
+        auto rehearsed = check::rehearse_failovers(conf, facts, risks, forecast);
         add(std::move(rehearsed.findings));
         predictions = std::move(rehearsed.predictions);
         if (!facts.servers.empty()) predictions.push_back(check::describe_detection(conf));

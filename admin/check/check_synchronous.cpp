@@ -160,8 +160,7 @@ private:
         const auto primary = std::ranges::find_if(evidence_.servers, &server::is_writable);
         if (primary == evidence_.servers.end()) return;
         check_standby_failure(*primary);
-        if (rules_.promotes()) check_external_standbys(*primary);
-        if (rules_.promotes()) check_sealing(*primary);
+        if (rules_.promotes() && !rules_.requires_proof()) check_external_standbys(*primary);
         for (const auto& each : evidence_.servers) {
             if (!rules_.promotes() || !is_candidate(each)) continue;
             check_commits_after_failover(*primary, each);
@@ -199,37 +198,13 @@ private:
         auto record = names_;
         ha::track_synchronous_set(record, evidence_, primary);
         if (std::ssize(record.sync.externals) < std::max(record.sync.count, 1)) return;
-        const bool blocks = rules_.requires_proof();
         report(severity::warning, primary,
-               fmt::format("{}: the synchronous standby \"{}\" is not a backend",
-                           blocks ? "no standby will be promoted automatically"
-                                  : "a failover can lose synchronous commits",
+               fmt::format("a failover can lose synchronous commits: the synchronous standby "
+                           "\"{}\" is not a backend",
                            record.sync.externals.front().name),
-               fmt::format("Set backend_application_nameN to the name of each node, and list only "
-                           "those in synchronous_standby_names, or set synchronous_mode = on. To "
-                           "{}, set failover_synchronous_guard = {}.",
-                           blocks ? "fail over at the risk of losing commits"
-                                  : "block such a failover",
-                           blocks ? "off" : "on"));
-    }
-
-    // Warns if a failover cannot disconnect ("seal") enough standbys from the old primary.
-    void check_sealing(const server& primary)
-    {
-        if (!rules_.requires_proof() || !rules_.fence_command.empty()) return;
-        const auto listed = synchronous_standbys_of(primary);
-        const auto unsealable_count =
-            std::ranges::count_if(evidence_.servers, [&](const server& each) {
-                const auto name = ha::standby_name_of(names_, each);
-                return each.is_standby() && !each.facts.may_alter_system &&
-                       (name.empty() || listed.matches(name));
-            });
-        if (listed.count == 0 || unsealable_count < listed.count) return;
-        report(severity::warning, primary,
-               "if this node fails but still sends WAL, no standby will be promoted automatically: "
-               "the standbys cannot be sealed without ALTER SYSTEM",
-               "Make sr_check_user a superuser and enable allow_alter_system, set fence_command, "
-               "or set failover_synchronous_guard = off.");
+               "Set backend_application_nameN to the name of each node, and list only those in "
+               "synchronous_standby_names, or set synchronous_mode = on. To block such a failover, "
+               "set failover_synchronous_guard = on.");
     }
 
     /// Returns what can delay WAL replay on the standby, or "". It matters because a standby

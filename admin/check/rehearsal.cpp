@@ -8,18 +8,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <array>
 #include <set>
 
 namespace pgtorii::admin::check {
 namespace {
 
-/// The settings that must be at least as high on a standby as on its primary, in the order of
-/// ha::server_facts::hot_standby_settings.
-constexpr std::array hot_standby_setting_names{"max_connections", "max_worker_processes",
-                                               "max_wal_senders", "max_prepared_transactions",
-                                               "max_locks_per_transaction"};
-constexpr std::size_t wal_senders_index = 2;
+constexpr std::size_t wal_senders_index = 2;  // in ha::server_facts::hot_standby_settings
 
 const ha::server_facts& state_of(const server_facts& server)
 {
@@ -31,18 +25,9 @@ bool has_login_succeeded(const attempt& tried)
     return tried.observed.verdict == ha::verdict::answered;
 }
 
-/// Lists the settings because of which `standby` cannot replay the WAL of `primary`.
 std::string lower_settings(const server_facts& standby, const server_facts& primary)
 {
-    std::vector<std::string> lower;
-    for (std::size_t i = 0; i < hot_standby_setting_names.size(); ++i) {
-        const int own = state_of(standby).hot_standby_settings[i];
-        const int needed = state_of(primary).hot_standby_settings[i];
-        if (own < needed)
-            lower.push_back(fmt::format("{} = {} is lower than {} on node {}",
-                                        hot_standby_setting_names[i], own, needed, primary.node));
-    }
-    return fmt::format("{}", fmt::join(lower, ", and "));
+    return problems::lower_settings(state_of(standby), state_of(primary), primary.node);
 }
 
 /// Predicts the result of a failover to one standby, the candidate for promotion.
@@ -62,10 +47,13 @@ public:
 
     /// Returns the prediction, such as "ready" or "at risk: ...". `related` has the findings of
     /// other checks that affect a failover.
-    std::string verdict(const std::vector<config::diagnostic>& related)
+    std::string verdict(const std::vector<config::diagnostic>& related,
+                        const ha::failover_forecast& forecast)
     {
         if (const auto why = why_not_candidate(); !why.empty()) return "not a candidate: " + why;
         if (const auto why = why_not_promotable(); !why.empty()) return "will fail: " + why;
+        if (!forecast.obstacle.empty() && !forecast.lacks_only_seals)
+            return "will fail: " + forecast.obstacle;
         check_promotion();
         for (const auto& each : facts_.servers) {
             if (&each != &candidate_) check_follower(each);
@@ -230,9 +218,10 @@ private:
                              config::in_quotes(own.rejected_client->user)),
                  cause_of(own.rejected_client->observed),
                  "Compare its pg_hba.conf with that of the primary.");
-        else if (own.client_hba_hash.empty() || primary_.rehearsal.client_hba_hash.empty())
+        else if (candidate_.survey.client_hba_hash.empty() ||
+                 primary_.survey.client_hba_hash.empty())
             unverified_.emplace_back("client logins (sr_check_user cannot read pg_hba.conf)");
-        else if (own.client_hba_hash != primary_.rehearsal.client_hba_hash)
+        else if (candidate_.survey.client_hba_hash != primary_.survey.client_hba_hash)
             unverified_.emplace_back("client logins (its pg_hba.conf differs from the primary's)");
     }
 
@@ -263,7 +252,8 @@ private:
 }  // namespace
 
 rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& facts,
-                             const std::vector<config::diagnostic>& related)
+                             const std::vector<config::diagnostic>& related,
+                             const ha::failover_forecast& forecast)
 {
     rehearsal result;
     if (!conf.cluster.failover.promotes()) return result;
@@ -279,7 +269,8 @@ rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& fac
     for (const auto& each : facts.servers) {
         if (&each == &primary) continue;
         const auto verdict =
-            candidate_rehearsal{conf, facts, primary, each, result.findings}.verdict(related);
+            candidate_rehearsal{conf, facts, primary, each, result.findings}.verdict(related,
+                                                                                     forecast);
         result.predictions.push_back(config::printable(
             fmt::format("failover to {}: {}", place_of(conf.node(each.node)), verdict)));
     }

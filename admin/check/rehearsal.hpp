@@ -2,6 +2,7 @@
 
 #include "admin/check/check_facts.hpp"
 #include "config/load/load.hpp"
+#include "ha/failover/failover_forecast.hpp"
 
 #include <string>
 #include <vector>
@@ -19,6 +20,7 @@ struct rehearsal {
 /// standbys. `related` has the findings of other checks that affect a failover. A warning or error
 /// among them rules out the prediction "ready", unless it concerns another standby.
 rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& facts,
-                             const std::vector<config::diagnostic>& related);
+                             const std::vector<config::diagnostic>& related,
+                             const ha::failover_forecast& forecast = {});
 
 }  // namespace pgtorii::admin::check

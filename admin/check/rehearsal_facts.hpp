@@ -24,8 +24,6 @@ struct rehearsal_facts {
         ha::observation observed;
     };
     std::optional<int> free_slot_count{};  ///< Free replication slots; nullopt if unknown.
-    /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.
-    std::string client_hba_hash{};
     /// The first user of pool_passwd that the primary accepts and this server does not.
     std::optional<rejection> rejected_client{};
     /// The tests of replication from each failover candidate to this server, by the candidate's

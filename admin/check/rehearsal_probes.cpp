@@ -13,13 +13,8 @@ namespace pgtorii::admin::check {
 namespace {
 
 constexpr const char* slot_capacity_query =
-    "SELECT pg_catalog.current_setting('max_replication_slots')::int - pg_catalog.count(*),"
-    " pg_catalog.current_setting('is_superuser') FROM pg_catalog.pg_replication_slots";
-
-constexpr const char* client_hba_hash_query =
-    "SELECT pg_catalog.md5(pg_catalog.array_agg((type, database, user_name, address, netmask,"
-    " auth_method, options))::text) FROM pg_catalog.pg_hba_file_rules"
-    " WHERE database <> '{replication}'";
+    "SELECT pg_catalog.current_setting('max_replication_slots')::int - pg_catalog.count(*)"
+    " FROM pg_catalog.pg_replication_slots";
 
 /// A kind of error from libpq. The texts may name {from}, {to}, {user}, {host} and {port}.
 struct stream_error {
@@ -121,7 +116,6 @@ runtime::awaitable<rehearsal_facts> read_rehearsal_facts(ha::order_target target
     const auto free_count = co_await server.ask(slot_capacity_query);
     if (free_count.empty()) co_return facts;
     facts.free_slot_count = ha::number_from<int>(free_count, 10);
-    if (server.row()[1] == "on") facts.client_hba_hash = co_await server.ask(client_hba_hash_query);
     co_return facts;
 }
 

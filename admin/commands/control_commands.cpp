@@ -57,7 +57,8 @@ report show_status(control_client& process, const options&)
     json::value status = json::object{{"servers", json::array()}};
     if (!is_witness) status = body_or_throw(process.get("/api/servers"));
     status.as_object()["watchdog"] = watchdog;
-    status.as_object()["problems"] = items(body_or_throw(process.get("/api/problems")), "problems");
+    const auto current = body_or_throw(process.get("/api/problems"));
+    for (const auto* key : {"problems", "notices"}) status.as_object()[key] = items(current, key);
     // Startup and elections are listed as problems only after a delay, so check for them here.
     const bool has_joined =
         field(watchdog, "is_on") != true ||

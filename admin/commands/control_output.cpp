@@ -174,6 +174,17 @@ std::string suggestions_text(const json::array& suggestions)
     return lines;
 }
 
+std::string notices_text(const json::array& notices)
+{
+    if (notices.empty()) return {};
+    std::string lines = "Notices\n";
+    for (const auto& each : notices) {
+        lines += fmt::format("NOTICE:  {} [{}]\n{}", text(each, "message"), text(each, "code"),
+                             detail_and_hint(each, "  "));
+    }
+    return lines + "\n";
+}
+
 std::string problems_text(const json::array& problems)
 {
     if (problems.empty()) return "No problems.\n";
@@ -318,6 +329,7 @@ std::string status_text(const json::value& status)
         !balancing.is_null() && items(status, "servers").size() > 1)
         lines += load_balancing_text(balancing) +
                  suggestions_text(items(balancing, "suggestions")) + "\n";
+    lines += notices_text(items(status, "notices"));
     if (field(status, "ready") == false && items(status, "problems").empty())
         return lines + "Not ready: this node is starting, draining or stopping, or waits for a "
                        "leader or a primary.\n";

@@ -29,7 +29,7 @@ std::string label_of(const json::value& server);
 bool is_serving(const json::value& server);
 
 /// Formats the output of `pgtorii status`. `status` is the response of /api/servers with the
-/// additional keys "watchdog" and "problems".
+/// additional keys "watchdog", "problems" and "notices".
 std::string status_text(const json::value& status);
 std::string history_text(const json::value& events, const json::value& servers);
 /// Formats the output of `pgtorii switchover`. `servers` is the response of /api/servers after the

@@ -43,8 +43,6 @@ void add_watchdog(metrics_page& page, const ha::watchdog_report& report)
 
 void add_problems(metrics_page& page, const std::vector<problems::problem>& current)
 {
-    page.begin("pgtorii_problem", "gauge",
-               "A current problem. /api/problems has its cause and remedy.");
     // Problems that differ only in their subject, such as two replication slots of a node, share a
     // time series.
     std::set<std::tuple<std::string_view, std::string_view, int>> series;
@@ -361,12 +359,18 @@ void add_cache(metrics_page& page, const core::cache_report& cache)
 }  // namespace
 
 std::string metrics_of(const core::operations& proxy, const std::vector<problems::problem>& current,
-                       bool includes_pools)
+                       const std::vector<problems::problem>& notices, bool includes_pools)
 {
     metrics_page page;
     const auto nodes = nodes_of(proxy);
     add_process(page);
+    page.begin("pgtorii_problem", "gauge",
+               "A current problem. /api/problems has its cause and remedy.");
     add_problems(page, current);
+    page.begin(
+        "pgtorii_notice", "gauge",
+        "A current notice, which is no problem yet. /api/problems has its cause and remedy.");
+    add_problems(page, notices);
     add_clients(page, proxy);
     add_databases(page, proxy);
     const auto loads = proxy.cluster()->pool_loads();

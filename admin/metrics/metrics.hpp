@@ -11,7 +11,7 @@ namespace pgtorii::admin {
 /// delays no session. Pool metrics have user names as labels, and are omitted unless
 /// `includes_pools` is true.
 std::string metrics_of(const core::operations& proxy, const std::vector<problems::problem>& current,
-                       bool includes_pools);
+                       const std::vector<problems::problem>& notices, bool includes_pools);
 
 /// One request for the metrics of pgpool2_exporter.
 struct scrape {

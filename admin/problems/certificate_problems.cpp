@@ -11,27 +11,31 @@ namespace pgtorii::admin::problems {
 
 namespace {
 
-std::chrono::sys_seconds time_of(const ASN1_TIME* time)
-{
-    std::tm parts{};
-    ASN1_TIME_to_tm(time, &parts);
-    return std::chrono::sys_seconds{std::chrono::seconds{::timegm(&parts)}};
-}
+using runtime::certificate_validity;
 
 void add_certificate(std::vector<certificate>& to, std::string_view parameter,
                      const runtime::tls_context_ptr& context)
 {
-    const X509* first = context ? SSL_CTX_get0_certificate(context->get()) : nullptr;
+    const X509* const first = context ? SSL_CTX_get0_certificate(context->get()) : nullptr;
     if (!first) return;
+    auto validity = certificate_validity::of(*first);
     STACK_OF(X509)* chain = nullptr;
     SSL_CTX_ctrl(context->get(), SSL_CTRL_GET_CHAIN_CERTS, 0, static_cast<void*>(&chain));
-    for (int i = 0; i < sk_X509_num(chain); ++i) {
-        const X509* const issuer = sk_X509_value(chain, i);
-        if (time_of(X509_get0_notAfter(issuer)) < time_of(X509_get0_notAfter(first)))
-            first = issuer;
-    }
-    to.push_back(
-        {parameter, time_of(X509_get0_notBefore(first)), time_of(X509_get0_notAfter(first))});
+    for (int i = 0; i < sk_X509_num(chain); ++i)
+        validity.limit_to(certificate_validity::of(*sk_X509_value(chain, i)));
+    to.push_back({parameter, validity.not_before, validity.not_after});
+}
+
+bool is_near_end(const certificate_validity& validity, std::chrono::system_clock::time_point now)
+{
+    return validity.left(now) <=
+           std::min<std::chrono::seconds>(std::chrono::days{14},
+                                          (validity.not_after - validity.not_before) / 5);
+}
+
+std::string end_of(const certificate_validity& validity)
+{
+    return fmt::format("{:%F %T} UTC", fmt::gmtime(validity.not_after.time_since_epoch().count()));
 }
 
 }  // namespace
@@ -47,25 +51,36 @@ std::vector<certificate> certificates_of(const runtime::tls_contexts& tls)
 std::vector<problem> find_expiring_certificates(const std::vector<certificate>& all,
                                                 std::chrono::system_clock::time_point now)
 {
-    using std::chrono::seconds;
     std::vector<problem> found;
     for (const auto& each : all) {
-        // Nanoseconds would overflow for a certificate that is valid until the year 9999.
-        const auto left = each.not_after - std::chrono::floor<seconds>(now);
-        if (left > std::min<seconds>(std::chrono::days{14}, (each.not_after - each.not_before) / 5))
-            continue;
-        const bool has_expired = left.count() < 0;
+        const certificate_validity validity{each.not_before, each.not_after};
+        if (!is_near_end(validity, now)) continue;
+        const bool has_expired = validity.left(now).count() < 0;
         found.push_back(
             {.code = has_expired ? "certificate_expired" : "certificate_expiring",
              .level = has_expired ? severity::error : severity::warning,
              .subject = std::string{each.parameter},
              .message = fmt::format("a certificate in {} {}", each.parameter,
                                     has_expired ? "has expired" : "expires soon"),
-             .detail = fmt::format("Peers that verify it reject it after {:%F %T} UTC.",
-                                   fmt::gmtime(each.not_after.time_since_epoch().count())),
+             .detail = fmt::format("Peers that verify it reject it after {}.", end_of(validity)),
              .hint = "Replace the certificate, and run pgtorii reload."});
     }
     return found;
+}
+
+std::optional<problem> find_expiring_server_certificate(const ha::server_evidence& server,
+                                                        std::chrono::system_clock::time_point now)
+{
+    const auto& validity = server.facts.certificate;
+    if (!server.answers || !validity || !is_near_end(*validity, now)) return std::nullopt;
+    return problem{
+        .code = "server_certificate_expiring",
+        .level = severity::notice,
+        .node = server.id(),
+        .message = "the server's certificate or that of its CA expires soon",
+        .detail = fmt::format("pgtorii cannot connect to it after {}.", end_of(*validity)),
+        .hint = "Replace the certificate, and reload the server. For a new CA, first add its "
+                "certificate to the file in backend_ssl_ca_cert."};
 }
 
 }  // namespace pgtorii::admin::problems

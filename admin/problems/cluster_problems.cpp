@@ -1,6 +1,7 @@
 #include "admin/problems/cluster_problems.hpp"
 
 #include "admin/problems/discovery_problems.hpp"
+#include "admin/problems/failover_problems.hpp"
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/server_problems.hpp"
 #include "admin/problems/wording.hpp"
@@ -229,7 +230,7 @@ private:
             const auto* const standby = evidence_.find(node.id);
             if (!standby || standby == primary || !standby->is_standby()) continue;
             append(problems_, find_broken_stream(*standby, &primary->config));
-            append(problems_, find_replay_problems(*standby, record_));
+            append(problems_, find_replay_problems(*standby, primary, record_));
             append(problems_, find_wrong_standby_name(conf_, *standby));
             if (node.is_valid()) append(problems_, find_lag(conf_.cluster.delay, node));
             if (conf_.cluster.compares_histories()) inspect_upstream(*standby, *primary);
@@ -261,8 +262,11 @@ private:
             if (!each.config.is_configured || each.id() == record_.primary) continue;
             has_others = true;
             const bool has_diverged = record_.node(each.id()).history == ha::node_history::diverged;
-            if (!each.was_probed() || (is_candidate(each) && !each.is_detached && !has_diverged))
-                return;
+            if (!each.was_probed()) return;
+            if (is_candidate(each) && !each.is_detached && !has_diverged) {
+                const auto forecast = forecast_of(conf_, evidence_, record_);
+                return append(problems_, find_failover_obstacle(conf_, forecast, record_));
+            }
         }
         if (!has_others) return;
         problems_.push_back({.code = "no_failover_candidate",

@@ -4,6 +4,7 @@
 #include "config/auth/ip_address.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
+#include "core/runtime/tls/tls_error.hpp"
 #include "ha/client/password_source_io.hpp"
 #include "ha/view/error.hpp"
 
@@ -117,6 +118,13 @@ std::string advice_on_refusal(const configuration& conf, const login& by,
 {
     const auto& as = by.as;
     const auto names = parameters_of(conf, by.what);
+    switch (runtime::verdict_of(rejection.failure).who) {
+    case runtime::tls_blame::certificate:
+        return "Renew the server's certificate, or correct backend_ssl_ca_cert, and reload.";
+    case runtime::tls_blame::refused:
+        return "Renew backend_ssl_cert, or correct the server's ssl_ca_file, and reload.";
+    case runtime::tls_blame::nobody: break;
+    }
     if (rejection.failure == ha::errc::password_missing) return advice_on_password(conf, by);
     if (rejection.failure == ha::errc::password_command_failed)
         return advice_on_password(conf, by) + '.';

@@ -14,7 +14,7 @@ namespace pgtorii::admin::problems {
 
 using config::severity;
 
-/// Something that needs an administrator's attention now.
+/// Something that needs an administrator's attention now, or a notice (see notices.hpp).
 struct problem {
     std::string_view code;  ///< A string literal that scripts rely on; see docs/operating.md.
     severity level = severity::warning;
@@ -29,6 +29,7 @@ struct problem {
 
     std::string_view severity_name() const
     {
+        if (level == severity::notice) return "notice";
         return level == severity::error ? "error" : "warning";
     }
 };

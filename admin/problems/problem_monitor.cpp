@@ -4,6 +4,7 @@
 #include "admin/problems/cluster_problems.hpp"
 #include "admin/problems/discovery_problems.hpp"
 #include "admin/problems/lookup_probe.hpp"
+#include "admin/problems/notices.hpp"
 #include "admin/problems/secret_problems.hpp"
 #include "admin/problems/server_problems.hpp"
 #include "admin/problems/watchdog_problems.hpp"
@@ -14,10 +15,13 @@
 #include "core/runtime/log/log.hpp"
 #include "ha/client/password_source_io.hpp"
 #include "ha/orders/sql_action_io.hpp"
+#include "ha/view/status_file_io.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <system_error>
+#include <tuple>
 #include <utility>
 
 namespace pgtorii::admin::problems {
@@ -71,8 +75,9 @@ std::vector<problem> find_password_problems(const ha::password_source& passwords
 
 std::string log_name_of(const problem& item)
 {
-    return item.node < 0 ? fmt::format("problem {}", item.code)
-                         : fmt::format("problem {} on node {}", item.code, item.node);
+    const auto* const kind = item.level == severity::notice ? "notice" : "problem";
+    return item.node < 0 ? fmt::format("{} {}", kind, item.code)
+                         : fmt::format("{} {} on node {}", kind, item.code, item.node);
 }
 
 void log_changes(const problem_list::changes& changed)
@@ -84,7 +89,9 @@ void log_changes(const problem_list::changes& changed)
                             {.message = config::printable(message)});
     }
     for (const auto& each : changed.appeared) {
-        runtime::log::write(config::message_level::warning, {},
+        runtime::log::write(each.level == severity::notice ? config::message_level::log
+                                                           : config::message_level::warning,
+                            {},
                             {.message = config::printable(log_name_of(each) + ": " + each.message),
                              .detail = config::printable(each.detail),
                              .hint = config::printable(each.hint)});
@@ -95,7 +102,8 @@ void log_changes(const problem_list::changes& changed)
 
 problem_monitor::problem_monitor(core::operations& process, const core::command_line& call)
     : process_(process),
-      pcp_file_(call.pcp_file)
+      pcp_file_(call.pcp_file),
+      surveys_(process)
 {
     configuration_.file = call.config_file;
 }
@@ -103,10 +111,11 @@ problem_monitor::problem_monitor(core::operations& process, const core::command_
 void problem_monitor::start()
 {
     process_.admin_tasks().spawn([this] { return refresh_periodically(); });
-    process_.admin_tasks().spawn([this] { return monitor_pcp_conf(); });
+    process_.admin_tasks().spawn([this] { return monitor_files(); });
     if (!process_.cluster()) return;
     process_.admin_tasks().spawn([this] { return monitor_auth_query(); });
     process_.admin_tasks().spawn([this] { return monitor_server_configs(); });
+    process_.admin_tasks().spawn([this] { return surveys_.run(); });
 }
 
 void problem_monitor::adopt_settings()
@@ -128,11 +137,15 @@ const std::vector<problem>& problem_monitor::refresh()
     adopt_settings();
     const ha::moment when{clock::now(), std::chrono::system_clock::now()};
     auto found = find_watchdog_problems(process_.watchdog());
+    auto notices = find_watchdog_notices(configuration_, process_.watchdog());
+    append(notices, find_disk_notices(configuration_, work_space_));
     for (const auto& name : process_.unresolved_peers()) found.push_back(unresolved_peer(name));
     if (const auto* const cluster = process_.cluster()) {
         const auto details = cluster->details();
         append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,
                                             details.record));
+        append(notices, find_server_notices(configuration_, details.seen, details.record,
+                                            surveys_.surveys(), when.wall));
         append(found, find_failed_discovery(configuration_, details.discovery_failure));
         for (const auto& each : server_config_errors_) {
             if (details.seen.find(each.node)) found.push_back(each);
@@ -148,6 +161,7 @@ const std::vector<problem>& problem_monitor::refresh()
     append(found, find_secret_problems(process_.last_secret_check()));
     append(found, pcp_file_error_);
     log_changes(list_.update(std::move(found), when));
+    log_changes(notices_.update(std::move(notices), when));
     return list_.current();
 }
 
@@ -188,16 +202,22 @@ void problem_monitor::report_impairment()
                           (report.leader != report.self || clock::now() > unimpaired_at_ + delay));
 }
 
-runtime::awaitable<> problem_monitor::monitor_pcp_conf()
+runtime::awaitable<> problem_monitor::monitor_files()
 {
     constexpr std::chrono::seconds period{10};
     const auto executor = process_.admin_tasks().home();
     runtime::timer pause{executor};
     for (;;) {
-        runtime::background_job<std::optional<problem>> read_job{
-            executor, [path = pcp_file_] { return find_unreadable_pcp_conf(path); }};
+        runtime::background_job<std::pair<std::optional<problem>, std::filesystem::space_info>>
+            read_job{executor,
+                     [path = pcp_file_, state = ha::work_file(*process_.settings(), ".")] {
+                         std::error_code ignored;  // the sizes are then unlimited
+                         return std::pair{find_unreadable_pcp_conf(path),
+                                          std::filesystem::space(state, ignored)};
+                     }};
         co_await read_job.wait(clock::time_point::max());
-        if (auto found = read_job.take()) pcp_file_error_ = std::move(*found);
+        if (auto found = read_job.take())
+            std::tie(pcp_file_error_, work_space_) = std::move(*found);
         pause.expires_after(pcp_file_error_ ? refresh_period : period);
         const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
         if (std::get<0>(wait_result)) co_return;

@@ -2,8 +2,10 @@
 
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/problem_list.hpp"
+#include "admin/problems/survey_monitor.hpp"
 #include "core/operations.hpp"
 
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -22,6 +24,8 @@ public:
     /// Recomputes the problems from the latest check results. The list is valid until the caller
     /// suspends.
     const std::vector<problem>& refresh();
+    /// Returns the notices as of the last refresh().
+    const std::vector<problem>& notices() const { return notices_.current(); }
 
     /// Returns true if no client can log in, because pool_hba.conf rejects all or users cannot be
     /// looked up. Must not be called on a witness (a watchdog node that only votes).
@@ -31,7 +35,7 @@ private:
     runtime::awaitable<> refresh_periodically();
     runtime::awaitable<> monitor_auth_query();
     runtime::awaitable<> monitor_server_configs();
-    runtime::awaitable<> monitor_pcp_conf();
+    runtime::awaitable<> monitor_files();
     void adopt_settings();
     void report_impairment();
 
@@ -44,7 +48,10 @@ private:
     std::vector<problem> server_config_errors_;
     std::string pcp_file_;
     std::optional<problem> pcp_file_error_;
+    std::filesystem::space_info work_space_{};
+    survey_monitor surveys_;
     problem_list list_;
+    problem_list notices_;
 };
 
 }  // namespace pgtorii::admin::problems

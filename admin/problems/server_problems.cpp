@@ -10,6 +10,8 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
+#include <cstddef>
 
 namespace pgtorii::admin::problems {
 
@@ -178,7 +180,25 @@ std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
                                     : "the primary")};
 }
 
+std::string lower_settings(const ha::server_facts& standby, const ha::server_facts& primary,
+                           int primary_id)
+{
+    // In the order of ha::server_facts::hot_standby_settings.
+    constexpr std::array names{"max_connections", "max_worker_processes", "max_wal_senders",
+                               "max_prepared_transactions", "max_locks_per_transaction"};
+    std::vector<std::string> lower;
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        const int own = standby.hot_standby_settings[i];
+        const int needed = primary.hot_standby_settings[i];
+        if (own < needed)
+            lower.push_back(fmt::format("{} = {} is lower than {} on node {}", names[i], own,
+                                        needed, primary_id));
+    }
+    return fmt::format("{}", fmt::join(lower, ", and "));
+}
+
 std::vector<problem> find_replay_problems(const ha::server_evidence& standby,
+                                          const ha::server_evidence* primary,
                                           const ha::cluster_record& record)
 {
     std::vector<problem> found;
@@ -189,13 +209,19 @@ std::vector<problem> find_replay_problems(const ha::server_evidence& standby,
                          .message = "standby gets no sessions",
                          .detail = "its WAL has diverged from the primary's",
                          .hint = "Run pgtorii rejoin on its host, or pcp_recovery_node."});
-    if (standby.facts.replay == ha::replay_activity::paused && !standby.facts.has_apply_delay)
-        found.push_back(
-            {.code = "replay_paused",
-             .node = standby.id(),
-             .message = "replay is paused on this standby, so its data is becoming stale",
-             .detail = "pg_wal_replay_pause() was called, or its server log names another cause.",
-             .hint = "Run SELECT pg_wal_replay_resume() on this node."});
+    if (standby.facts.replay != ha::replay_activity::paused || standby.facts.has_apply_delay)
+        return found;
+    const auto lower = primary ? lower_settings(standby.facts, primary->facts, primary->id()) : "";
+    found.push_back(
+        {.code = "replay_paused",
+         .node = standby.id(),
+         .message = "replay is paused on this standby, so its data is becoming stale",
+         .detail = lower.empty()
+                       ? "pg_wal_replay_pause() was called, or its server log names another cause."
+                       : lower + '.',
+         .hint = lower.empty() ? "Run SELECT pg_wal_replay_resume() on this node."
+                               : "Raise the setting on this node, and restart it. Resuming replay "
+                                 "would shut it down."});
     return found;
 }
 

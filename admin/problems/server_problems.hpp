@@ -6,6 +6,7 @@
 #include "ha/view/evidence.hpp"
 
 #include <optional>
+#include <string>
 #include <vector>
 
 /// Rules that find problems with servers and replication. `pgtorii check` applies them to its own
@@ -36,8 +37,13 @@ std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
 std::optional<problem> find_wrong_standby_name(const configuration& conf,
                                                const ha::server_evidence& standby);
 
-/// Reports a standby that has diverged, or whose replay is paused.
+/// Lists the settings because of which `standby` cannot replay the WAL of node `primary_id`.
+std::string lower_settings(const ha::server_facts& standby, const ha::server_facts& primary,
+                           int primary_id);
+
+/// Reports a standby that has diverged, or whose replay is paused. `primary` may be null.
 std::vector<problem> find_replay_problems(const ha::server_evidence& standby,
+                                          const ha::server_evidence* primary,
                                           const ha::cluster_record& record);
 
 std::vector<problem> find_slot_problems(const configuration& conf,

@@ -37,10 +37,10 @@ std::string_view why_not_ready(const web_service& service)
     return service.problem_monitor.are_logins_blocked() ? "clients cannot log in" : "";
 }
 
-boost::json::array problems_of(web_service& service)
+boost::json::array json_of(const web_service& service, const std::vector<problems::problem>& items)
 {
     boost::json::array all;
-    for (const auto& each : service.problem_monitor.refresh()) {
+    for (const auto& each : items) {
         const auto message =
             each.node < 0 ? each.message
                           : fmt::format("node {} ({}): {}", each.node,
@@ -103,7 +103,7 @@ awaitable<web_response> get_overview(web_call& call)
         queries += each.queries;
         transactions += each.transactions;
     }
-    const auto listed = problems_of(call.service);
+    const auto listed = json_of(call.service, call.service.problem_monitor.refresh());
     json::array routes;
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
@@ -118,6 +118,7 @@ awaitable<web_response> get_overview(web_call& call)
         {"ready", why_not_ready(call.service).empty()},
         {"degraded", !listed.empty()},
         {"problems", listed},
+        {"notices", json_of(call.service, call.service.problem_monitor.notices())},
         {"clients", json::object{{"logging_in", stats.session_count(logging_in)},
                                  {"active", stats.session_count(serving)},
                                  {"idle", stats.session_count(idle)},
@@ -132,7 +133,10 @@ awaitable<web_response> get_overview(web_call& call)
 
 awaitable<web_response> get_problems(web_call& call)
 {
-    co_return json_response(boost::json::object{{"problems", problems_of(call.service)}});
+    auto& monitor = call.service.problem_monitor;
+    co_return json_response(
+        boost::json::object{{"problems", json_of(call.service, monitor.refresh())},
+                            {"notices", json_of(call.service, monitor.notices())}});
 }
 
 awaitable<web_response> get_cache(web_call& call)
@@ -172,6 +176,7 @@ awaitable<web_response> get_metrics(web_call& call)
     const auto format = call.request.query.find("format");
     if (format == call.request.query.end())
         co_return web_response{.body = metrics_of(proxy, call.service.problem_monitor.refresh(),
+                                                  call.service.problem_monitor.notices(),
                                                   call.access >= web_access_level::read),
                                .type = type};
     if (format->second != "pgpool2") co_return web_error(400, "format must be pgpool2");

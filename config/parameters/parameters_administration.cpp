@@ -28,6 +28,11 @@ constexpr parameter administration_rows[] = {
                                       "metrics of pools, which name users.")
         .at_reload()
         .ours(),
+    row<&settings::muted_notices>("muted_notices", "",
+                                  "Codes of the notices that are not shown. parameters_differ:NAME "
+                                  "hides only the difference in that parameter.")
+        .at_reload()
+        .ours(),
     row<&settings::pcp_rejoin_user>(
         "pcp_rejoin_user", "",
         "User in pcp.conf that may make only the requests of pgtorii rejoin, and none by REST.")

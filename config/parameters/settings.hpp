@@ -487,6 +487,7 @@ struct settings {
     int rest_port{};  ///< Zero: no REST.
     bool rest_ssl{};
     bool rest_open_metrics{};
+    string_list muted_notices;    ///< "code" or "code:subject"
     std::string rest_read_token;  ///< Empty: nobody has it.
     std::string rest_act_token;
     std::string pcp_rejoin_user;

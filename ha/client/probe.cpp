@@ -45,7 +45,7 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.jsonb_extract_path_text(pg_catalog.to_jsonb(r), 'sender_port')"
     " FROM pg_catalog.pg_control_system() s, pg_catalog.pg_control_checkpoint() c,"
     " pg_catalog.pg_control_recovery() m LEFT JOIN pg_catalog.pg_stat_wal_receiver r ON true",
-    "SELECT application_name, state, sync_state, EXTRACT(epoch FROM replay_lag)"
+    "SELECT application_name, state, sync_state, EXTRACT(epoch FROM replay_lag), flush_lsn"
     " FROM pg_catalog.pg_stat_replication",
     // The row of the first statement arrives even if the second statement fails.
     "SELECT pg_catalog.current_setting('max_connections'),"
@@ -64,7 +64,8 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.current_setting('max_locks_per_transaction'),"
     " pg_catalog.current_setting('default_transaction_isolation'),"
     " CASE WHEN pg_catalog.current_setting('is_superuser')::boolean THEN pg_catalog.substring("
-    "pg_catalog.current_setting('primary_conninfo', true), '^pgtorii_sealed=([^ ]*)') END;"
+    "pg_catalog.current_setting('primary_conninfo', true), '^pgtorii_sealed=([^ ]*)') END,"
+    " EXTRACT(epoch FROM pg_catalog.pg_conf_load_time());"
     "SELECT (SELECT COALESCE(a.wait_event, '') FROM pg_catalog.pg_stat_get_activity(NULL) a"
     " WHERE pg_catalog.to_jsonb(a) OPERATOR(pg_catalog.@>) '{\"backend_type\": \"startup\"}'"
     " AND a.datid IS NULL),"
@@ -96,7 +97,7 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 6> column_counts{1, 8, 9, 4, 17, 1};
+constexpr std::array<std::size_t, 6> column_counts{1, 8, 9, 5, 18, 1};
 
 // Needs no privilege and no table. The series exceeds work_mem, and so goes to a temporary file.
 // A backend that hangs in I/O cannot be terminated. It keeps the application_name until its commit
@@ -414,7 +415,8 @@ void probe::take_receiver(std::span<const reply_column> row)
     receivers.push_back({.application_name = std::string(row[0].text),
                          .state = std::string(row[1].text),
                          .sync_state = std::string(row[2].text),
-                         .replay_lag = lag_from(row[3])});
+                         .replay_lag = lag_from(row[3]),
+                         .flush_lsn = lsn_from(row[4].text).value_or(0)});
 }
 
 void probe::take_limits(std::span<const reply_column> row)
@@ -430,6 +432,7 @@ void probe::take_limits(std::span<const reply_column> row)
     facts.synchronous_names = row[3].text;
     facts.start_time = row[4].text;
     facts.seal = row[16].text;
+    facts.reload_time = row[17].text;
     if (!row[5].is_null) facts.is_superuser = row[5].text == "on";
     facts.may_alter_system = row[5].text == "on" && row[6].text != "off";
     facts.is_read_only = row[7].text == "on";  // PostgreSQL 13 does not report it at login

@@ -66,6 +66,7 @@ runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const 
     if (connection->is_late()) failure = errc::check_late;
     outcome.seen.has_write_failed = connection->is_late() && talk.is_writing();
     if (!failure) outcome.seen = talk.take_result();
+    if (!failure) outcome.seen.facts.certificate = connection->peer_validity();
     connection->set_deadline(clock::time_point::max());
     if (failure)
         outcome.seen.failure = failure;
@@ -181,6 +182,7 @@ runtime::awaitable<probe_outcome> probe_again(probe_outcome last, clock::time_po
     const bool has_result = !failure && !connection.is_late();
     connection.set_deadline(clock::time_point::max());
     if (has_result) last.seen = last.talk->take_result();
+    if (has_result) last.seen.facts.certificate = connection.peer_validity();
     if (has_result && last.seen.verdict == verdict::answered) co_return last;
     disconnect(connection);
     co_return probe_outcome{};

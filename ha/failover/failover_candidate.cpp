@@ -64,8 +64,10 @@ std::string objection_to_standby(const cluster_record& record, const cluster_evi
     if (standby.config.failover_priority == 0)
         return fmt::format("Node {} has backend_failover_priority 0.", id);
     if (standby.is_lost) return fmt::format("Node {} fails its health check.", id);
-    if (const auto* const old = observed.find(record.primary);
-        old && would_shut_down(standby, *old))
+    const auto* const old = observed.find(record.primary);
+    if (old && old->is_untrusted && !old->is_detached && !standby.has_lasting_certificate)
+        return fmt::format("The certificate of node {} expires within a day.", id);
+    if (old && would_shut_down(standby, *old))
         return fmt::format("Node {} would shut down if it were promoted: max_connections or a "
                            "similar setting is lower than on the primary. Raise it, and restart "
                            "the server.",
@@ -302,6 +304,13 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
     const auto* const old = observed.find(record.primary);
     const bool would_fail = old && would_shut_down(newest, *old);
     return {.reason = reasons, .next_best = would_fail ? -1 : newest.id()};
+}
+
+std::string missing_seals(const cluster_record& record, const cluster_evidence& observed,
+                          const failover_config& config, const server_evidence& successor)
+{
+    if (!config.requires_proof() || !config.fence_command.empty()) return {};
+    return loss_with(record, observed, successor).proof.unsealed;
 }
 
 wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& observed,

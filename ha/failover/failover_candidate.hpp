@@ -34,6 +34,10 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& observe
 candidate choose_candidate(const cluster_record& record, const cluster_evidence& observed,
                            const failover_config& config, bool needs_replay);
 
+/// Returns why `successor` must not be promoted until more standbys are sealed; empty if it may.
+std::string missing_seals(const cluster_record& record, const cluster_evidence& observed,
+                          const failover_config& config, const server_evidence& successor);
+
 /// Two standbys, of which one is to stream missing WAL from the other before its promotion.
 struct wal_transfer {
     int from = -1;

@@ -176,8 +176,8 @@ candidate failover_steps::choose_standby(bool needs_replay)
     auto standby = choose_candidate(record_, observed_, rules(), needs_replay);
     if (standby.node < 0) return standby;
     auto reason = reason_to_wait(standby.node);
-    if (reason.empty() && rules().requires_proof() && rules().fence_command.empty()) {
-        reason = loss_with(record_, observed_, *observed_.find(standby.node)).proof.unsealed;
+    if (reason.empty()) {
+        reason = missing_seals(record_, observed_, rules(), *observed_.find(standby.node));
         if (!reason.empty())
             reason += step_.seal_failure.empty()
                           ? " Let sr_check_user run ALTER SYSTEM there, or set fence_command."

@@ -166,6 +166,8 @@ cluster_evidence cluster_state::evidence() const
         out.has_failed = has_failed(node);
         out.is_detached = decided_.node(node.config.id).state == node_state::detached;
         out.is_lost = node.is_down || out.is_detached;
+        out.is_untrusted = node.untrusted_since.has_value();
+        out.has_lasting_certificate = node.facts.has_lasting_certificate(wall_);
         out.cause = node.cause;
         out.rejection = node.look.rejection;
         if (!skips_check(node.config.id) && pause_until_next_check(node.config.id))

@@ -119,6 +119,7 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     always_assert(seen.node >= 0 && static_cast<std::size_t>(seen.node) < records_.size());
     auto& node = records_[static_cast<std::size_t>(seen.node)];
     now_ = when.now;
+    note_trust(node, seen, when);
     note_addresses(node, seen);
     if (node.config.is_discovered) note_discovered(node, seen);
     note_life(node, seen, seen.begun);
@@ -160,6 +161,7 @@ cluster_view_ptr cluster_state::on_check(observation seen, clock::time_point beg
 {
     always_assert(seen.node >= 0 && static_cast<std::size_t>(seen.node) < records_.size());
     auto& node = records_[static_cast<std::size_t>(seen.node)];
+    note_trust(node, seen, when);
     note_life(node, seen, begun);
     if (node.config.checks_writes) {
         node.writes.on_test(seen);
@@ -323,7 +325,8 @@ std::optional<clock::duration> cluster_state::pause_until_next_look(int node) co
     if (node == primary_ && refuses_writes) at_most(pause_while_starting);
     if (at.look.found == verdict::answered && at.writes.is_wal_pending()) at_most(pause_while_down);
     if (helps_verification(at)) at_most(pause_while_down);
-    if (wants_second_look(at)) at_most(clock::duration::zero());
+    if (at.untrusted_since) at_most(pause_while_down);
+    if (wants_second_look(at) || awaits_trust_probe(at)) at_most(clock::duration::zero());
     return pause;
 }
 
@@ -545,6 +548,7 @@ void cluster_state::tell_delay(int node, clock::time_point now)
 void cluster_state::settle(moment when)
 {
     now_ = when.now;
+    wall_ = when.wall;
     for (auto& node : records_) {
         if (node.config.is_discovered) verify(node);
     }

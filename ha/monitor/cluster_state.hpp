@@ -142,11 +142,12 @@ private:
         bool was_connected = false;  // "up", not "waiting", while it is valid
         server_facts facts{};        // of the last answer
         server_progress progress{};
-        int failure_count = 0;                            // in a row that found nobody
-        clock::time_point counted_at{};                   // the last of those
-        std::optional<clock::time_point> closed_since{};  // starting up or shutting down
-        bool was_writable = false;                        // at any answer
-        std::uint32_t generation = 0;                     // see node_view
+        int failure_count = 0;                               // in a row that found nobody
+        clock::time_point counted_at{};                      // the last of those
+        std::optional<clock::time_point> closed_since{};     // starting up or shutting down
+        std::optional<clock::time_point> untrusted_since{};  // see cluster_trust.cpp
+        bool was_writable = false;                           // at any answer
+        std::uint32_t generation = 0;                        // see node_view
         std::uint32_t generation_min = 0;
         std::uint32_t generation_max = 0;
         std::optional<std::uint32_t> successor_generation{};  // see expect_successor()
@@ -190,6 +191,10 @@ private:
     bool shows_itself(const record& node) const;
     void bring_back(record& node);
     static bool has_failed(const record& node);
+
+    void note_trust(record& node, observation& seen, moment when) const;
+    bool can_stand_in(const record& other, const record& untrusted, moment when) const;
+    bool awaits_trust_probe(const record& node) const;
 
     int usable_primary() const;
     bool may_be_in_recovery(const record& node) const;
@@ -237,6 +242,7 @@ private:
     int told_primary_ = -1;  // as the log knows it
     clock::time_point started_;
     clock::time_point now_;  // of the last call
+    std::chrono::system_clock::time_point wall_;
 
     std::uint64_t look_count_ = 0;
     std::uint32_t unused_generation_ = 0;  // above that of all nodes, at the last reload

@@ -49,6 +49,8 @@ peer_handshake::nonce fresh_nonce()
 // The first byte of payloads that are not consensus messages, which begin with a different byte.
 constexpr char settings_mark = 's';
 constexpr char text_mark = 'w';
+/// Begins a text with the settings after a reload. Older versions ignore it.
+constexpr std::string_view settings_topic = "settings ";
 
 struct remote_end {
     std::string host;  // numeric; empty if the peer has already disconnected
@@ -91,6 +93,8 @@ struct peer_network::peer {
     std::string incoming_address;
     bool reads_extensions = false;  // it understands `status` and `succession` messages
     bool reads_availability = false;
+    std::string settings;    // as it has last sent them
+    std::string difference;  // between those and ours
     std::string last_error = "not connected yet";
 };
 
@@ -218,6 +222,24 @@ void peer_network::send_text(int peer_id, std::string_view text)
     }
 }
 
+void peer_network::set_settings(std::string shared)
+{
+    if (shared != settings_) announcements_left_ = 3;
+    settings_ = std::move(shared);
+    for (const auto& each : peers_) note_settings(*each, each->settings);
+}
+
+void peer_network::note_settings(peer& other, std::string remote)
+{
+    other.settings = std::move(remote);
+    other.difference = compare_settings(settings_, other.settings).notice;
+}
+
+std::string peer_network::different_settings(int peer_id) const
+{
+    return connection_error(peer_id).empty() ? find(peer_id)->difference : std::string{};
+}
+
 std::string peer_network::connection_error(int peer_id) const
 {
     const auto* const found = find(peer_id);
@@ -280,6 +302,7 @@ runtime::awaitable<bool> peer_network::compare_settings_with(peer& other, connec
         connection->refuse(found.refusal);
         co_return false;
     }
+    note_settings(other, std::string{remote.substr(1)});
     other.reads_extensions = reads_extensions(remote.substr(1));
     other.reads_availability = reads_availability(remote.substr(1));
     if (!found.notice.empty()) {
@@ -412,7 +435,10 @@ runtime::awaitable<void> peer_network::receive_from(const peer& from, connection
 void peer_network::dispatch(const peer& from, std::span<const std::byte> bytes)
 {
     if (protocol::as_text(bytes).starts_with(text_mark)) {
-        for (const auto& each : listeners_) each(from.id, protocol::as_text(bytes).substr(1));
+        const auto text = protocol::as_text(bytes).substr(1);
+        if (text.starts_with(settings_topic))
+            return note_settings(*find(from.id), std::string{text.substr(settings_topic.size())});
+        for (const auto& each : listeners_) each(from.id, text);
         return;
     }
     auto message = decode_watchdog_message(bytes);
@@ -443,7 +469,10 @@ runtime::awaitable<void> peer_network::keep_alive()
         for (const auto& each : peers_) {
             if (each->outgoing) each->outgoing->keep_alive();
             if (each->incoming) each->incoming->keep_alive();
+            if (announcements_left_ > 0)
+                send_text(each->id, std::string{settings_topic} + settings_);
         }
+        if (announcements_left_ > 0) --announcements_left_;
     }
 }
 

@@ -64,8 +64,10 @@ public:
 
     /// Sets the TLS context for new connections (wd_ssl). Without one they are unencrypted.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
-    /// Sets the settings that new connections compare, after a reload.
-    void set_settings(std::string shared) { settings_ = std::move(shared); }
+    /// After a reload: sets the settings that new connections compare, and announces them.
+    void set_settings(std::string shared);
+    /// Describes how the settings of a connected peer differ; empty if they do not.
+    std::string different_settings(int peer_id) const;
     /// After a reload: new connections need this wd_authkey. An open connection stays until one
     /// with the new key replaces it, so the nodes can change their keys one after another.
     void set_key(const config::secret& authkey);
@@ -99,6 +101,7 @@ private:
     struct connect_result;
 
     void connect_to_peers();
+    void note_settings(peer& other, std::string remote);
     runtime::awaitable<void> keep_connected(peer* target);
     runtime::awaitable<connect_result> connect_to(peer& target, std::size_t host);
     runtime::awaitable<void> serve_incoming(connection_ptr connection, std::string address);
@@ -120,6 +123,7 @@ private:
     std::uint64_t key_change_count_ = 0;
     bool has_authkey_;
     std::string settings_;
+    int announcements_left_ = 0;  // of settings_; repeated, because a text may be dropped
     runtime::tls_context_ptr tls_;
     std::uint64_t cluster_ = 0;  // the cluster ID in the last message that was sent
     std::vector<std::unique_ptr<peer>> peers_;

@@ -30,7 +30,17 @@ constexpr std::string_view leaders_parameters[] = {
     "auto_promote",
     "wd_lifecheck_method",
     "delegate_ip",
+    "cluster_manager",
+    "failover_candidate",
+    "failover_max_lag",
+    "failover_synchronous_guard",
+    "synchronize_slots",
+    "synchronous_mode",
+    "synchronous_node_count",
 };
+// Likewise, but their text may hold secrets, and may differ by host.
+constexpr std::string_view leaders_commands[] = {"failover_command", "fence_command",
+                                                 "follow_primary_command", "restart_command"};
 
 constexpr std::size_t shared_value_bytes_max = 200;
 constexpr std::size_t shared_count_max = 300;
@@ -95,11 +105,13 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
         settings.enable_consensus_with_half_votes ? "on" : "off");
     add(extensions_name, "on");
     add(availability_name, "on");
-    for (const auto name : leaders_parameters) {
+    const auto value_of = [&settings](std::string_view name) {
         const auto* const row = config::find_plain(name);
         always_assert(row != nullptr);
-        add(name, config::to_text(*row, row->get(settings, 0)));
-    }
+        return config::to_text(*row, row->get(settings, 0));
+    };
+    for (const auto name : leaders_parameters) add(name, value_of(name));
+    for (const auto name : leaders_commands) add(name, value_of(name).empty() ? "" : "a command");
     for (std::size_t i = 0; i < settings.backends.size(); ++i) {
         const auto& each = settings.backends[i];
         if (!each.configured) continue;

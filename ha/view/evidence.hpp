@@ -57,6 +57,8 @@ struct server_evidence {
     bool has_failed = false;
     bool is_lost = false;  ///< It is down or detached.
     bool is_detached = false;
+    bool is_untrusted = false;  ///< TLS verification has failed at the last probe.
+    bool has_lasting_certificate = true;
     std::string cause{};          ///< Why the last failed probe failed.
     std::string write_failure{};  ///< Why it answers but cannot commit; empty if it can.
     std::optional<login_rejection> rejection{};         ///< From the last replication check.

@@ -2,6 +2,7 @@
 
 #include "core/base/clock.hpp"
 #include "core/base/result.hpp"
+#include "core/runtime/tls/certificate_validity.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <array>
@@ -19,6 +20,7 @@ struct replication_row {
     std::string state;
     std::string sync_state;
     std::chrono::microseconds replay_lag{};  ///< Zero: none, or not told.
+    std::uint64_t flush_lsn = 0;             ///< Zero: not told.
 };
 
 /// A permanent replication slot.
@@ -83,6 +85,14 @@ struct server_facts {
     bool is_receiver_unknown = false;  ///< The query for `is_receiving` has failed, as on Aurora.
     std::optional<bool> is_superuser{};
     std::optional<bool> sees_statistics{};  ///< The user has the privileges of pg_read_all_stats.
+    std::string reload_time{};              ///< Changes when it reloads its configuration.
+    std::optional<runtime::certificate_validity> certificate{};  ///< If it was verified.
+
+    /// Returns false if its certificate ends so soon that a failover to it would be in vain.
+    bool has_lasting_certificate(std::chrono::system_clock::time_point now) const
+    {
+        return !certificate || certificate->left(now) >= std::chrono::days{1};
+    }
 };
 
 /// How a look at a server ended.

@@ -509,6 +509,7 @@ void watchdog::report()
     const auto now = boot_now();
     auto built = report_of(
         consensus_, config_, [this](int member) { return network_.connection_error(member); }, now);
+    for (auto& each : built.members) each.different_settings = network_.different_settings(each.id);
     const auto until = consensus_.lease_until();
     if (until > now)
         built.lease_until = clock::now() + std::min(until - now, config_.consensus.times.election);

@@ -31,7 +31,8 @@ struct watchdog_node_status {
     std::string problem_reason{};  ///< Why it cannot vote or lead; empty if it can.
     /// Why a peer is not connected. It shows a crash before the heartbeats have timed out.
     std::string connection_failure{};
-    bool has_address_failed = false;  ///< The peer's last attempt to set the virtual IP failed.
+    bool has_address_failed = false;   ///< The peer's last attempt to set the virtual IP failed.
+    std::string different_settings{};  ///< How those of the peer differ from this node's.
 };
 
 /// The status of the watchdog, for display. Times are comparable with clock::now().

@@ -58,6 +58,7 @@ class Authority:
         self._write_revocations()
 
     def issue(self, name: str, *alternatives: str, file: str = "", expired: bool = False, organization: str = "",
+              ends: datetime.datetime | None = None,
               key: tuple = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")) -> Certificate:
         """A certificate for the common name `name`; `alternatives` are like "DNS:localhost" and "IP:127.0.0.1"."""
         stem = self.directory / (file or name.replace("*", "any").replace(" ", "-"))
@@ -70,6 +71,7 @@ class Authority:
         now = datetime.datetime.now(datetime.UTC) if hasattr(datetime, "UTC") else datetime.datetime.utcnow()
         days = (-9, -2) if expired else (-1, 30)
         begin, end = (f"{now + datetime.timedelta(days=each):%Y%m%d%H%M%SZ}" for each in days)
+        end = f"{ends:%Y%m%d%H%M%SZ}" if ends else end
         self._openssl("ca", "-batch", "-notext", "-in", request, "-out", made.certificate, "-startdate", begin,
                       "-enddate", end)
         made.key.chmod(0o600)

@@ -11,7 +11,7 @@ function problemItem({code, severity, message, detail, hint, since}) {
   return item;
 }
 
-function showHead({version, ready, degraded, paused, problems}) {
+function showHead({version, ready, degraded, paused, problems, notices}) {
   const [errors, warnings] = ["error", "warning"].map((severity) => {
     const count = problems.filter((each) => each.severity === severity).length;
     return count ? ` · ${count} ${severity}${count > 1 ? "s" : ""}` : "";
@@ -23,8 +23,11 @@ function showHead({version, ready, degraded, paused, problems}) {
   document.title = `pgtorii: ${state}`;
   $("inside").classList.remove("stale");
   // An unchanged list is kept, so that the user can select a command in it.
-  const serialized = JSON.stringify(problems);
-  if (serialized !== shownProblems) $("problems").replaceChildren(...problems.map(problemItem));
+  const serialized = JSON.stringify([problems, notices]);
+  if (serialized !== shownProblems) {
+    $("problems").replaceChildren(...problems.map(problemItem));
+    $("notices").replaceChildren(...notices.map(problemItem));
+  }
   shownProblems = serialized;
 }
 

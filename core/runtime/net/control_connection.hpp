@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 
@@ -39,6 +40,11 @@ public:
 
     /// Returns true with TLS, and for a Unix-domain socket.
     bool is_private() const;
+    /// Returns nullopt unless the peer's certificate was verified.
+    std::optional<certificate_validity> peer_validity() const
+    {
+        return tls_ ? tls_->peer_validity() : std::nullopt;
+    }
 
     /// Closes the stream at `deadline`, which replaces the previous one. time_point::max() means no
     /// deadline.

@@ -302,6 +302,17 @@ std::optional<tls_certificate> tls_stream::client_certificate() const
     return tls_certificate{common_name_of(subject), distinguished_name_of(subject)};
 }
 
+std::optional<certificate_validity> tls_stream::peer_validity() const
+{
+    const auto* const chain = SSL_get0_verified_chain(ssl_);
+    if (SSL_get_verify_mode(ssl_) == SSL_VERIFY_NONE || sk_X509_num(chain) <= 0)
+        return std::nullopt;
+    auto validity = certificate_validity::of(*sk_X509_value(chain, 0));
+    for (int i = 1; i < sk_X509_num(chain); ++i)
+        validity.limit_to(certificate_validity::of(*sk_X509_value(chain, i)));
+    return validity;
+}
+
 bool tls_stream::names_peer(const std::string& host) const
 {
     auto* const certificate = SSL_get0_peer_certificate(ssl_);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/base/result.hpp"
+#include "core/runtime/tls/certificate_validity.hpp"
 #include "core/runtime/tls/tls_context.hpp"
 
 #include <cstddef>
@@ -72,6 +73,8 @@ public:
     /// The peer has shown a certificate, which was verified and is made out to this host: a name or
     /// an address.
     bool names_peer(const std::string& host) const;
+    /// Returns the validity of the peer's chain; nullopt if this side does not verify it.
+    std::optional<certificate_validity> peer_validity() const;
 
     // For the BIO below OpenSSL's stream.
     result<std::size_t> receive(std::span<std::byte> into);
