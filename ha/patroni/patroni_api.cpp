@@ -95,11 +95,16 @@ std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_vie
     return members;
 }
 
-std::uint64_t parse_patroni_identifier(std::string_view body)
+patroni_status parse_patroni_status(std::string_view body)
 {
     error_code malformed;
-    const auto text = text_at(boost::json::parse(body, malformed), "/database_system_identifier");
-    return number_from<std::uint64_t>(text, 10).value_or(0);
+    const auto member = boost::json::parse(body, malformed);
+    const auto identifier = text_at(member, "/database_system_identifier");
+    const auto role = text_at(member, "/role");
+    const auto store_time = value_at(member, "/dcs_last_seen").to_number<std::uint64_t>(malformed);
+    return {.system_identifier = number_from<std::uint64_t>(identifier, 10).value_or(0),
+            .is_leader = role == "primary" || role == "master" || role == "standby_leader",
+            .store_time = malformed ? std::nullopt : std::optional{store_time}};
 }
 
 patroni_answer choose_answer(const std::vector<patroni_answer>& answers, known_cluster known)

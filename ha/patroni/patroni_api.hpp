@@ -33,14 +33,21 @@ struct patroni_member {
 /// Parses the answer to GET /cluster. Returns nullopt if it is malformed or lists no member.
 std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_view body);
 
-/// Reads the answer to GET /patroni. Returns zero if it has no system identifier.
-std::uint64_t parse_patroni_identifier(std::string_view body);
+/// A member's answer to GET /patroni.
+struct patroni_status {
+    std::uint64_t system_identifier = 0;  ///< Zero if it is not reported.
+    bool is_leader = false;
+    std::optional<std::uint64_t> store_time{};  ///< When it last reached the store.
+};
+
+patroni_status parse_patroni_status(std::string_view body);
 
 struct patroni_answer {
     std::vector<patroni_member> members{};
     std::string failure{};  ///< Empty on success.
     std::string url{};
     std::uint64_t system_identifier = 0;  ///< Zero if it was not requested.
+    bool is_unanswered = false;  ///< Patroni has received the request, but not answered in time.
 };
 
 /// The cluster whose members have been discovered so far.

@@ -24,6 +24,7 @@ using runtime::awaitable;
 
 constexpr clock::duration patroni_poll_period = 1s;
 constexpr clock::duration patroni_poll_period_without_primary = 200ms;
+constexpr clock::duration leader_search_period = 5s;
 constexpr std::chrono::milliseconds patroni_request_timeout = 2s;
 /// Patroni answers a switchover within twice its loop_wait, and at least 20 s.
 constexpr std::chrono::milliseconds patroni_switchover_timeout = 60s;
@@ -34,6 +35,7 @@ using http_request = http::request<http::string_body>;
 struct http_result {
     std::string body{};
     std::string failure{};  // empty: status 200
+    bool is_unanswered = false;
 };
 
 awaitable<error_code> read_response(runtime::control_connection& from,
@@ -68,8 +70,8 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
     if (!url)
         co_return http_result{.failure =
                                   "an entry of patroni_urls is not of the form http://host:port"};
-    const auto fail = [&](const std::string& why) {
-        return http_result{.failure = address + ": " + why};
+    const auto fail = [&](const std::string& why, bool is_unanswered = false) {
+        return http_result{.failure = address + ": " + why, .is_unanswered = is_unanswered};
     };
     if (url->uses_tls && !tls) co_return fail("the certificates are not loaded");
     const auto deadline = clock::now() + limit;
@@ -90,8 +92,10 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
                                     patroni_request_timeout, deadline);
     if (!failure && url->uses_tls) failure = co_await connection->shake_hands(*tls, url->host);
     if (!failure) failure = co_await connection->send(protocol::as_byte_span(text.view()));
-    if (!failure) failure = co_await read_response(*connection, parser);
-    if (failure) co_return fail(connection->is_late() ? "timeout" : failure.message());
+    const bool is_sent = !failure;
+    if (is_sent) failure = co_await read_response(*connection, parser);
+    if (failure && connection->is_late()) co_return fail("timeout", is_sent);
+    if (failure) co_return fail(failure.message());
     auto& response = parser.get();
     if (response.result() == http::status::ok)
         co_return http_result{.body = std::move(response.body())};
@@ -99,15 +103,21 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
                                config::printable(response.body().substr(0, 200))));
 }
 
+awaitable<http_result> request_status(runtime::executor home, std::string url,
+                                      runtime::tls_context_ptr tls)
+{
+    const http_request request{http::verb::get, "/patroni", 11};
+    co_return co_await send_request(home, url, tls, request, patroni_request_timeout);
+}
+
 /// Adds the system identifier to an answer. Without one, the answer becomes a failure.
 awaitable<patroni_answer> identify(runtime::executor home, patroni_answer answer,
                                    runtime::tls_context_ptr tls)
 {
     if (!answer.failure.empty()) co_return answer;
-    const http_request request{http::verb::get, "/patroni", 11};
-    const auto got = co_await send_request(home, answer.url, tls, request, patroni_request_timeout);
+    const auto got = co_await request_status(home, answer.url, tls);
     if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
-    answer.system_identifier = parse_patroni_identifier(got.body);
+    answer.system_identifier = parse_patroni_status(got.body).system_identifier;
     if (answer.system_identifier != 0) co_return answer;
     co_return patroni_answer{.failure = answer.url + ": the response has no system identifier"};
 }
@@ -132,7 +142,8 @@ awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
 {
     const http_request request{http::verb::get, "/cluster", 11};
     const auto got = co_await send_request(home, url, tls, request, patroni_request_timeout);
-    if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
+    if (!got.failure.empty())
+        co_return patroni_answer{.failure = got.failure, .is_unanswered = got.is_unanswered};
     auto members = parse_patroni_cluster(got.body);
     if (!members) co_return patroni_answer{.failure = url + ": the response lists no members"};
     co_return patroni_answer{.members = std::move(*members), .url = url};
@@ -175,6 +186,7 @@ awaitable<void> patroni::watch()
 {
     for (;;) {
         co_await refresh();
+        co_await prefer_leader();
         wake_.expires_after(servers_.view()->primary < 0 ? patroni_poll_period_without_primary
                                                          : patroni_poll_period);
         if (urls_.empty() && members_.empty()) wake_.expires_at(clock::time_point::max());
@@ -182,11 +194,56 @@ awaitable<void> patroni::watch()
     }
 }
 
+/// The first request of an outage cannot be avoided. It does least harm at the leader, which sends
+/// the failsafe requests and receives none.
+awaitable<void> patroni::prefer_leader()
+{
+    if (members_.empty() || urls_.size() < 2 || clock::now() < next_leader_search_) co_return;
+    next_leader_search_ = clock::now() + leader_search_period;
+    const auto urls = urls_;  // a reload can change them meanwhile
+    for (const auto& url : urls) {
+        const auto got = co_await request_status(home_, url, tls_);
+        const auto status = parse_patroni_status(got.body);
+        if (!status.is_leader) continue;
+        backoff_.on_status(url, status.store_time, clock::now());
+        std::ranges::rotate(urls_, std::ranges::find(urls_, url));
+        co_return;
+    }
+}
+
+awaitable<patroni_answer> patroni::ask(std::string url)
+{
+    if (backoff_.is_suspended(url)) {
+        const auto got = co_await request_status(home_, url, tls_);
+        if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
+        backoff_.on_status(url, parse_patroni_status(got.body).store_time, clock::now());
+        if (backoff_.is_suspended(url))
+            co_return patroni_answer{
+                .failure = url + ": a request has timed out; the next one waits until Patroni "
+                                 "has reached its store"};
+    }
+    auto answer = co_await ask_patroni(home_, url, tls_);
+    if (answer.is_unanswered) backoff_.on_timeout(urls_, clock::now());
+    if (answer.failure.empty()) backoff_.on_answer();
+    co_return answer;
+}
+
+awaitable<std::vector<patroni_answer>> patroni::ask_each()
+{
+    const auto urls = urls_;
+    std::vector<patroni_answer> answers;
+    for (const auto& url : urls) {
+        auto answer = co_await ask(url);
+        answers.push_back(co_await identify(home_, std::move(answer), tls_));
+    }
+    co_return answers;
+}
+
 awaitable<patroni_answer> patroni::ask_any()
 {
     patroni_answer answer;
     for (std::size_t tried = 0; tried < urls_.size(); ++tried) {
-        answer = co_await ask_patroni(home_, urls_.front(), tls_);
+        answer = co_await ask(urls_.front());
         if (answer.failure.empty() || urls_.empty()) break;
         std::ranges::rotate(urls_, urls_.begin() + 1);
     }
@@ -216,7 +273,7 @@ awaitable<patroni_answer> patroni::ask_own_cluster()
         answer = co_await identify(home_, std::move(answer), tls_);
         if (answer.system_identifier == system_identifier_) co_return answer;
     }
-    const auto answers = co_await ask_each_patroni(home_, urls_, tls_);
+    const auto answers = co_await ask_each();
     const auto observed = servers_.state().evidence();
     known_cluster known{servers_.state().decided().system_identifier};
     if (observed.had_primary && system_identifier_ != 0)

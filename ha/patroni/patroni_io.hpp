@@ -6,6 +6,7 @@
 #include "ha/client/address_source_io.hpp"
 #include "ha/monitor/monitor_io.hpp"
 #include "ha/patroni/patroni_api.hpp"
+#include "ha/patroni/patroni_backoff.hpp"
 
 #include <functional>
 #include <string>
@@ -44,6 +45,9 @@ public:
 
 private:
     runtime::awaitable<void> refresh();
+    runtime::awaitable<void> prefer_leader();
+    runtime::awaitable<patroni_answer> ask(std::string url);
+    runtime::awaitable<std::vector<patroni_answer>> ask_each();
     runtime::awaitable<patroni_answer> ask_any();
     runtime::awaitable<patroni_answer> ask_own_cluster();
     bool may_be_other_cluster(const patroni_answer& answer) const;
@@ -55,6 +59,8 @@ private:
     runtime::tls_context_ptr tls_;
     std::vector<std::string> urls_;                         // the first is asked next
     std::vector<std::shared_ptr<address_source>> sources_;  // keep the addresses between requests
+    patroni_backoff backoff_;
+    clock::time_point next_leader_search_{};
     std::string answering_url_;
     std::string authorization_;
     std::vector<patroni_member> members_;
