@@ -49,6 +49,12 @@ void explain_failover(const plan& setup, std::ostream& terminal)
     if (!std::ranges::all_of(setup.cluster.servers, &found_server::can_rewind))
         terminal << "wal_log_hints takes effect when a server is restarted. Until then, a former "
                     "primary needs a base backup to rejoin.\n";
+    if (std::ranges::any_of(setup.cluster.servers, &found_server::has_slots) &&
+        !std::ranges::all_of(setup.cluster.servers, &found_server::limits_slots))
+        terminal
+            << "Set max_slot_wal_keep_size on all servers, or the replication slot of a standby "
+               "that is down can fill their disks. It is left unset, because it would also "
+               "limit the slots that exist already.\n";
     for (const auto& each : setup.site.hosts) {
         if (each.servers.size() > 1)
             terminal << fmt::format("WARNING: {} has several servers: set up pgtorii rejoin there "

@@ -2,8 +2,11 @@
 
 #include "admin/check/check_findings.hpp"
 #include "core/base/sql_text.hpp"
+#include "ha/orders/slot_order.hpp"
 
 #include <fmt/format.h>
+
+#include <algorithm>
 
 namespace pgtorii::admin::init {
 namespace {
@@ -64,6 +67,30 @@ FROM pg_catalog.pg_settings WHERE name = 'primary_conninfo' AND setting <> '')";
 constexpr const char* keep_wal_query = R"(SELECT $$ALTER SYSTEM SET wal_keep_size = '1GB'$$
 WHERE current_setting('wal_keep_size') = '0' AND current_setting('restore_command') = '')";
 
+/// The limit applies to all slots, so the query checks again that nobody else has any.
+constexpr const char* limit_slots_query =
+    R"(SELECT $$ALTER SYSTEM SET max_slot_wal_keep_size = '8GB'$$
+WHERE current_setting('max_slot_wal_keep_size') = '-1' AND NOT EXISTS (SELECT FROM pg_replication_slots))";
+
+constexpr std::string_view create_slot_query =
+    R"(SELECT $$SELECT pg_create_physical_replication_slot('{0}', true)$$
+WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '{0}'))";
+
+constexpr std::string_view use_slot_query = R"(SELECT $$ALTER SYSTEM SET primary_slot_name = '{}'$$
+WHERE current_setting('primary_slot_name') = '')";
+
+void add_slot_queries(std::vector<std::string>& queries, const survey& cluster, std::size_t node)
+{
+    if (std::ranges::none_of(cluster.servers, &found_server::has_slots))
+        queries.emplace_back(limit_slots_query);
+    for (std::size_t i = 0; i < cluster.servers.size(); ++i) {
+        if (!cluster.servers[i].needs_slot) continue;
+        const auto name = ha::default_slot_name(static_cast<int>(i));
+        if (node == 0) queries.push_back(fmt::format(create_slot_query, name));
+        if (node == i) queries.push_back(fmt::format(use_slot_query, name));
+    }
+}
+
 /// Quotes an identifier. Rejects line breaks, because the name also appears in an SQL comment.
 std::string sql_identifier(std::string_view name)
 {
@@ -106,6 +133,7 @@ std::vector<std::string> setting_queries(const plan& setup, std::size_t node)
     if (!server.can_rewind) queries.emplace_back("SELECT 'ALTER SYSTEM SET wal_log_hints = on'");
     if (name != server.application_name)
         queries.push_back(fmt::format(rename_query, quote_literal("application_name=" + name)));
+    add_slot_queries(queries, setup.cluster, node);
     queries.emplace_back("SELECT 'SELECT pg_reload_conf()'");
     return queries;
 }

@@ -46,11 +46,15 @@ bool change_settings(const plan& setup, std::ostream& terminal)
         } catch (const failure& error) {
             terminal << fmt::format("ERROR: {}\nCorrect this, and run {} on that server.\n",
                                     error.what(), settings_file_name(node));
+            if (node == 0) {  // a standby does not stream until its replication slot exists
+                terminal << "Then run the other nodes' files on their servers.\n";
+                return false;
+            }
             is_complete = false;
         }
     }
     if (is_complete && setup.enables_failover())
-        wait_for_standby_names(setup.where, setup.cluster, setup.node_names);
+        wait_for_standbys(setup.where, setup.cluster, setup.node_names);
     return is_complete;
 }
 

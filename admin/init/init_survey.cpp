@@ -9,6 +9,7 @@
 #include "core/runtime/tls/tls_context.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/client/sql_connection_io.hpp"
+#include "ha/orders/slot_order.hpp"
 #include "ha/record/standby_names.hpp"
 #include "ha/view/number_text.hpp"
 
@@ -52,6 +53,11 @@ constexpr const char* rewind_sql = "SELECT pg_catalog.current_setting('config_fi
                                    "pg_catalog.current_setting('data_directory'),"
                                    " 'on' IN (pg_catalog.current_setting('wal_log_hints'),"
                                    " pg_catalog.current_setting('data_checksums'))";
+
+constexpr const char* slots_sql =
+    "SELECT pg_catalog.current_setting('max_slot_wal_keep_size', true) <> '-1', count(*) > 0,"
+    " pg_catalog.current_setting('max_replication_slots')::int - count(*)"
+    " FROM pg_catalog.pg_replication_slots";
 
 constexpr const char* standby_name_sql =
     "SELECT (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'primary_conninfo'),"
@@ -183,7 +189,10 @@ public:
         name_primary();
         survey_.role = servers_.ask(primary, unused_role_name_sql)[0];
         read_privileges(primary);
-        if (survey_.is_superuser) read_directories();
+        if (survey_.is_superuser) {
+            read_directories();
+            read_slots();
+        }
         return std::move(survey_);
     }
 
@@ -192,7 +201,8 @@ private:
     struct server_details {
         ha::server_facts facts;
         std::string socket_directories;
-        bool is_matched = false;  ///< The server is matched to a pg_stat_replication row.
+        /// The server whose row of pg_stat_replication is matched to this one.
+        std::optional<std::size_t> sender{};
     };
 
     void read_privileges(const address& primary)
@@ -211,6 +221,28 @@ private:
             each.config_directory = std::filesystem::path{row[0]}.parent_path();
             each.data_directory = row[1];
             each.can_rewind = row[2] == "t";
+        }
+    }
+
+    void read_slots()
+    {
+        constexpr int spare_slot_count = 2;  // for pg_basebackup and the like
+        int free_count = 0;                  // on the primary
+        for (std::size_t i = 0; i < survey_.servers.size(); ++i) {
+            auto& server = survey_.servers[i];
+            const auto row = servers_.ask(server.where, slots_sql);
+            server.limits_slots = row[0] == "t";
+            server.has_slots = row[1] == "t";
+            if (i == 0) free_count = ha::number_from<int>(row[2], 10).value_or(0);
+            if (server_details_[i].sender != 0U ||
+                !servers_.ask(server.where, "SHOW primary_slot_name")[0].empty())
+                continue;
+            const auto name = ha::default_slot_name(static_cast<int>(i));
+            const auto is_taken = servers_.ask(
+                survey_.servers.front().where,
+                "SELECT 'yes' FROM pg_catalog.pg_replication_slots WHERE slot_name = " +
+                    quote_literal(name));
+            server.needs_slot = is_taken[0].empty() && free_count-- > spare_slot_count;
         }
     }
 
@@ -301,14 +333,14 @@ private:
 
     /// Matches a name from pg_stat_replication to a known standby that has this name, or else to
     /// one whose name is unknown. Returns false if there is neither.
-    bool match_standby(std::string_view name)
+    bool match_standby(std::string_view name, std::size_t sender)
     {
         for (const bool must_match : {true, false}) {
             for (std::size_t i = 1; i < server_details_.size(); ++i) {
                 const auto& own = server_details_[i].facts.standby_name;
-                if (server_details_[i].is_matched || (must_match ? own != name : !own.empty()))
+                if (server_details_[i].sender || (must_match ? own != name : !own.empty()))
                     continue;
-                server_details_[i].is_matched = true;
+                server_details_[i].sender = sender;
                 if (must_match) survey_.servers[i].application_name = name;
                 return true;
             }
@@ -371,11 +403,11 @@ private:
 
     void add_receiver(std::string_view host, std::string_view name, std::size_t sender)
     {
-        if (match_standby(name)) return;
+        if (match_standby(name, sender)) return;
         std::string tried;
         for (const auto& at : candidate_addresses(host, sender)) {
             const auto why = try_standby(at);
-            if (match_standby(name)) return;
+            if (match_standby(name, sender)) return;
             if (!why.empty()) tried += fmt::format(" ({}: {})", at.text(), why);
         }
         survey_.warnings.push_back(fmt::format(
@@ -409,17 +441,22 @@ void apply_sql(const target& where, const survey& cluster, const std::string& sq
     for (const auto& each : cluster.servers) servers.wait_for_row(each.where, has_role, until);
 }
 
-void wait_for_standby_names(const target& where, const survey& cluster,
-                            const std::vector<std::string>& names)
+void wait_for_standbys(const target& where, const survey& cluster,
+                       const std::vector<std::string>& names)
 {
     const server_access servers{where};
     const auto until = clock::now() + server_timeout;
     for (std::size_t i = 1; i < names.size(); ++i) {
-        if (names[i] == cluster.servers[i].application_name) continue;
-        const auto streams = fmt::format("SELECT 'yes' FROM pg_catalog.pg_stat_wal_receiver"
-                                         " WHERE status = 'streaming' AND strpos(conninfo, {}) > 0",
-                                         quote_literal(" application_name=" + names[i]));
-        servers.wait_for_row(cluster.servers[i].where, streams, until);
+        const auto& server = cluster.servers[i];
+        const std::string streams =
+            "SELECT 'yes' FROM pg_catalog.pg_stat_wal_receiver WHERE status = 'streaming' AND ";
+        if (names[i] != server.application_name)
+            servers.wait_for_row(server.where,
+                                 fmt::format("{}strpos(conninfo, {}) > 0", streams,
+                                             quote_literal(" application_name=" + names[i])),
+                                 until);
+        if (server.needs_slot)
+            servers.wait_for_row(server.where, streams + "slot_name <> ''", until);
     }
 }
 

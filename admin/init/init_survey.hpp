@@ -17,7 +17,11 @@ struct found_server {
     /// Only a superuser can read the following values.
     std::string config_directory{};
     std::string data_directory{};
-    bool can_rewind = false;  ///< Data checksums or wal_log_hints are on.
+    bool can_rewind = false;    ///< Data checksums or wal_log_hints are on.
+    bool limits_slots = false;  ///< max_slot_wal_keep_size is set.
+    bool has_slots = false;
+    /// It streams from the primary without a replication slot, and the primary has room for one.
+    bool needs_slot = false;
 };
 
 /// The servers of a cluster and the user's privileges, as found by `pgtorii init`.
@@ -49,8 +53,9 @@ void apply_sql(const target& where, const survey& cluster, const std::string& sq
 std::vector<std::string> run_generated_sql(const target& where, const address& server,
                                            const std::vector<std::string>& queries);
 
-/// Waits a few seconds at most until each standby streams under its name in `names`.
-void wait_for_standby_names(const target& where, const survey& cluster,
-                            const std::vector<std::string>& names);
+/// Waits a few seconds at most until each standby streams under its name in `names`, and through
+/// its new replication slot.
+void wait_for_standbys(const target& where, const survey& cluster,
+                       const std::vector<std::string>& names);
 
 }  // namespace pgtorii::admin::init

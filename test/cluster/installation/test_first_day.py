@@ -155,6 +155,19 @@ def test_init_sets_up_pooling_and_balancing_for_a_stock_cluster(cluster):
         assert "WARNING:" not in log.since(), log.since()
 
 
+def test_init_gives_the_standbys_slots_but_does_not_limit_those_of_others():
+    with harness.Cluster(2) as cluster:
+        prepare(cluster)
+        cluster.primary.run("SELECT pg_create_physical_replication_slot('archiver')")
+        user = UnprivilegedUser(cluster)
+        output = user.run(f"pgtorii init --apply --synchronous -p {user.port} '{user.conninfo}'",
+                          PGPASSWORD=PASSWORDS["boss"])
+        assert "Set max_slot_wal_keep_size on all servers" in output
+        assert [each.one("SHOW max_slot_wal_keep_size") for each in cluster.servers] == ["-1"] * 3
+        assert cluster.primary.one("SELECT array_agg(slot_name::text ORDER BY slot_name) FROM pg_replication_slots"
+                                   " WHERE active") == ["pgtorii_node1", "pgtorii_node2"]
+
+
 def test_without_a_superuser_clients_log_in_and_are_balanced(cluster):
     cluster.run("CREATE ROLE managed LOGIN CREATEROLE PASSWORD 'cloud'; GRANT pg_monitor TO managed WITH ADMIN OPTION")
     for option in ("", "--apply"):
