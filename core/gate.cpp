@@ -273,6 +273,7 @@ void gate::run(const std::function<void()>& ready)
     start_cancel_forwarding();
     start_workers();
     tasks_.spawn([this] { return sweep(); });
+    tasks_.spawn([this] { return send_keep_alives(tasks_.home()); });
     admin_tasks_.spawn([this] { return reloader_.watch_secrets(); });
     if (handover_) handover_->start();
     if (watchdog_) watchdog_acceptor_->open();
@@ -466,7 +467,10 @@ awaitable<> gate::shut_down()
     co_await admin_tasks_.join();
     if (handover_) co_await handover_->stop();
     co_await cluster_->stop_failover();
-    if (watchdog_) co_await watchdog_acceptor_->leave(*stopping_ != stop_mode::immediate);
+    if (watchdog_ && *stopping_ != stop_mode::immediate) co_await watchdog_->leave();
+    const bool is_last = !watchdogs_.get().has_running_peer();
+    if (watchdog_) co_await watchdog_acceptor_->stop();
+    if (is_last && *stopping_ != stop_mode::immediate) co_await cluster_->release_slot_copies();
     co_await cluster_->stop_monitoring();
     passwords_->stop();
     signals_.stop();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <chrono>
 #include <cstdlib>
 #include <cstring>
 #include <fcntl.h>
@@ -16,6 +17,7 @@ namespace {
 
 constexpr int first_inherited_fd = 3;
 constexpr int inherited_count_max = 100;
+constexpr std::chrono::milliseconds keep_alive_period_min{100};
 
 /// Returns the number in an environment variable, or 0.
 int number_in(const char* variable)
@@ -42,6 +44,24 @@ void notify_service_manager(std::string_view state)
     [[maybe_unused]] const auto sent =
         ::sendto(notify_socket.get(), state.data(), state.size(), MSG_NOSIGNAL,
                  reinterpret_cast<const sockaddr*>(&address), length);
+}
+
+runtime::awaitable<> send_keep_alives(runtime::executor home)
+{
+    const int process = number_in("WATCHDOG_PID");
+    if (!std::getenv("WATCHDOG_USEC") || (process != 0 && process != ::getpid())) co_return;
+    // A limit that is too large for an int is read as 0.
+    const std::chrono::microseconds limit{number_in("WATCHDOG_USEC")};
+    const std::chrono::microseconds period =
+        limit.count() > 0 ? std::max<std::chrono::microseconds>(limit / 4, keep_alive_period_min)
+                          : std::chrono::minutes{1};
+    runtime::timer pause{home};
+    for (;;) {
+        pause.expires_after(period);
+        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(wait_result)) co_return;
+        notify_service_manager("WATCHDOG=1");
+    }
 }
 
 std::vector<runtime::descriptor> take_inherited_sockets()

@@ -40,9 +40,8 @@ void watchdog_acceptor::open()
     watchdog_.start();
 }
 
-runtime::awaitable<> watchdog_acceptor::leave(bool hands_over)
+runtime::awaitable<> watchdog_acceptor::stop()
 {
-    if (hands_over) co_await watchdog_.leave();
     tasks_.stop();
     co_await tasks_.join();
     watchdog_.stop();

@@ -21,8 +21,8 @@ public:
 
     /// Joins the watchdog.
     void open();
-    /// Leaves the watchdog. With `hands_over`, a leader first steps down for another node.
-    runtime::awaitable<> leave(bool hands_over);
+    /// Stops listening, and stops the watchdog.
+    runtime::awaitable<> stop();
 
 private:
     ha::watchdog& watchdog_;

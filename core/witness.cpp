@@ -68,6 +68,7 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
 void witness::run(const std::function<void()>& ready)
 {
     tasks_.spawn([this] { return tell_repeats(); });
+    tasks_.spawn([this] { return send_keep_alives(tasks_.home()); });
     admin_tasks_.spawn([this] { return reloader_.watch_secrets(); });
     watchdog_acceptor_.open();
     ready();
@@ -126,7 +127,8 @@ awaitable<> witness::shut_down()
     if (*stopping_ != stop_mode::immediate) co_await watchdog_.wait_for_others();
     admin_tasks_.stop();
     co_await admin_tasks_.join();
-    co_await watchdog_acceptor_.leave(*stopping_ != stop_mode::immediate);
+    if (*stopping_ != stop_mode::immediate) co_await watchdog_.leave();
+    co_await watchdog_acceptor_.stop();
     signals_.stop();
     runtime::log::tell_repeats(clock::time_point::max());
     log_witness("Pgpool-II system is shutdown");

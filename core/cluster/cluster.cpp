@@ -169,6 +169,11 @@ awaitable<> cluster::stop_failover()
     co_await failover_->join();
 }
 
+awaitable<> cluster::release_slot_copies()
+{
+    return failover_->release_slot_copies();
+}
+
 awaitable<> cluster::stop_monitoring()
 {
     co_await discovery_->stop();

@@ -64,6 +64,8 @@ public:
     bool is_failing_over() const { return failover_->has_unfinished_work(); }
     /// The first step of stopping: ends recovery and failover, which need the watchdog.
     runtime::awaitable<> stop_failover();
+    /// For the last pgtorii that stops, between stop_failover() and stop_monitoring().
+    runtime::awaitable<> release_slot_copies();
     /// The second step: ends the monitor and the other background connections.
     runtime::awaitable<> stop_monitoring();
 

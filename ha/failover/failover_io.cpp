@@ -2,8 +2,10 @@
 
 #include "core/runtime/log/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
+#include "ha/failover/slot_plan.hpp"
 #include "ha/orders/script_io.hpp"
 #include "ha/record/node_identity.hpp"
+#include "ha/record/replication.hpp"
 
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>
@@ -59,6 +61,35 @@ void failover::start()
     tasks_.spawn([this] { return work(); });
     tasks_.spawn([this] { return run_queue(); });
     tasks_.spawn([this] { return patroni_.watch(); });
+}
+
+awaitable<void> failover::release_slot_copies()
+{
+    const auto record = machine_.record();
+    const auto is_copy = [](const created_slot& each) { return each.standby < 0; };
+    if (!servers_.state().config().failover.moves_standbys() || record.plan.is_active() ||
+        std::ranges::none_of(record.slots, is_copy))
+        co_return;
+    const auto observed = servers_.state().evidence();
+    slot_surveys surveys;
+    for (const auto& each : observed.servers) {
+        if (!each.answers || is_foreign(record, each.facts)) continue;
+        const failover_order order{.what = failover_order::kind::maintain_slots, .node = each.id()};
+        auto result = co_await result_of(order);
+        if (result.slots.survey) surveys[each.id()] = std::move(*result.slots.survey);
+    }
+    for (const auto& [node, survey] : surveys) {
+        failover_order order{.what = failover_order::kind::maintain_slots, .node = node};
+        order.slots = {.in_recovery = true, .changes = plan_release(record, surveys, node)};
+        if (order.slots.is_empty()) continue;
+        const auto result = co_await result_of(order);
+        for (const auto& each : result.slots.changes)
+            runtime::log::write(
+                config::message_level::log, {},
+                {.message =
+                     fmt::format("dropped replication slot \"{}\" on node {}", each.name, node),
+                 .detail = "It would retain WAL without a limit while pgtorii is stopped."});
+    }
 }
 
 void failover::use_tls(const runtime::tls_contexts& tls)

@@ -49,6 +49,9 @@ public:
     void start();
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
+    /// Drops the copies of replication slots that could fill a disk while no pgtorii advances them.
+    /// Call it after join(). The next start creates them again.
+    runtime::awaitable<void> release_slot_copies();
     /// Sets the TLS contexts. Call it before start() and after a reload.
     void use_tls(const runtime::tls_contexts& tls);
     void reconfigure(const config::settings& settings) { patroni_.configure(settings); }

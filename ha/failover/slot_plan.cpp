@@ -255,4 +255,23 @@ std::vector<slot_change> plan_slots(cluster_record& record, const cluster_eviden
     return std::move(planner.changes);
 }
 
+std::vector<slot_change> plan_release(const cluster_record& record, const slot_surveys& surveys,
+                                      int node)
+{
+    const auto primary = surveys.find(record.primary);
+    const auto& standby = surveys.at(node);
+    if (primary == surveys.end() || primary->second.in_recovery || !standby.in_recovery ||
+        standby.limits_slots)
+        return {};
+    std::vector<slot_change> changes;
+    for (const auto& each : record.slots) {
+        const auto* const original = physical_slot(primary->second, each.name);
+        const bool is_owner_present =
+            slot_owner(record, each.name) == record.primary || (original && original->is_active);
+        if (each.node == node && each.standby < 0 && is_owner_present)
+            changes.push_back({slot_change::kind::drop, each.name});
+    }
+    return changes;
+}
+
 }  // namespace pgtorii::ha

@@ -43,4 +43,9 @@ std::vector<slot_change> plan_slots(cluster_record& record, const cluster_eviden
                                     const failover_config& rules, const slot_surveys& surveys,
                                     int node);
 
+/// Returns the copies on a standby to drop when pgtorii stops: those that would retain WAL without
+/// a limit, unless an absent server needs them.
+std::vector<slot_change> plan_release(const cluster_record& record, const slot_surveys& surveys,
+                                      int node);
+
 }  // namespace pgtorii::ha

@@ -86,6 +86,15 @@ std::string why_too_few_vote(const consensus& self, clock::time_point now)
                        text, fmt::join(absent, " and "));
 }
 
+bool watchdog_report::has_running_peer() const
+{
+    using enum watchdog_state;
+    return std::ranges::any_of(members, [this](const watchdog_node_status& each) {
+        return each.id != self && !each.is_witness && each.connection_failure.empty() &&
+               each.state != dead && each.state != lost && each.state != shutdown;
+    });
+}
+
 const watchdog_node_status* watchdog_report::find(int id) const
 {
     const auto found = std::ranges::find(members, id, &watchdog_node_status::id);

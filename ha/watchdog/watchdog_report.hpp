@@ -55,6 +55,8 @@ struct watchdog_report {
     bool is_escalated = false;
     std::vector<watchdog_node_status> members{};  ///< This node first, then its peers by ID.
 
+    /// Returns true if another node, not counting witnesses, is connected and not shutting down.
+    bool has_running_peer() const;
     /// Returns null if there is no such node.
     const watchdog_node_status* find(int id) const;
     /// Returns the remaining time of this node's lease, or zero if it is not the leader.

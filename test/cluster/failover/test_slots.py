@@ -6,7 +6,9 @@ import harness
 from restarts import Restarts
 from scenario import PCP_DONE, AdminGate, prepared, stream_from
 from test_demotion import slot_names, wait_for_topology
+from test_forecasts import wait_for, wait_until_gone
 from test_switchover import stream_through_slot
+from test_watchdog import Trio
 
 SYNC_ANY = "ANY 1 (primary, standby1, standby2)"
 SLOT_NAMES = ("pgtorii_node0", "standby1", "standby2")
@@ -156,3 +158,33 @@ def test_a_canceled_switchover_leaves_only_copies_on_the_candidate():
         gate.until(lambda: all(slot_value(servers[1], name, f"xmin IS NULL AND restart_lsn > '{start}'")
                                for name in SLOT_NAMES[::2]), "the copies advance")
         assert slot_names(servers[0]) == set(SLOT_NAMES[1:])
+
+
+def test_a_clean_stop_drops_the_unbounded_copies_that_no_absent_standby_needs():
+    with cluster_with_slots() as (servers, gate, _):
+        servers[1].set("max_slot_wal_keep_size", "1GB")
+        wait_for_slot_copies(gate, 1, 2)
+        assert wait_for(gate, "notices", "slot_copies_unbounded")["node"] == 2
+        gate.stop()
+        assert [slot_names(each) for each in servers] == [{"standby1", "standby2"}, {"pgtorii_node0", "standby2"},
+                                                          set()]
+        gate.start()
+        wait_for_slot_copies(gate, 1, 2)
+        servers[1].stop()
+        gate.stop()
+        assert slot_names(servers[2]) == {"standby1"}
+        gate.start()
+        servers[2].set("max_slot_wal_keep_size", "1GB")
+        wait_until_gone(gate, "notices", "slot_copies_unbounded")
+
+
+def test_only_the_last_watchdog_node_drops_the_copies():
+    with harness.Cluster(1) as cluster:
+        stream_through_slot(cluster.standbys[0], cluster.primary)
+        with Trio(cluster) as trio:
+            trio.wait_for_leader()
+            harness.wait_until(lambda: slot_names(cluster.standbys[0]), "the standby has a copy")
+            for gate in trio.gates:
+                assert slot_names(cluster.standbys[0])
+                gate.stop()
+            assert not slot_names(cluster.standbys[0])
