@@ -6,6 +6,7 @@ install(FILES grafana-dashboard.json logrotate pgpool.conf pgtorii-rejoin.conf p
   DESTINATION ${CMAKE_INSTALL_DATADIR}/pgtorii)
 install(PROGRAMS setup DESTINATION ${CMAKE_INSTALL_DATADIR}/pgtorii)
 install(FILES pgtorii.service pgtorii.socket DESTINATION lib/systemd/system)
+install(FILES pgtorii-local.conf DESTINATION lib/systemd/system/pgtorii.service.d RENAME host.conf)
 
 # The program writes its own manual pages and completion.
 set(manual)

@@ -79,6 +79,17 @@ WantedBy=multi-user.target
 END
 )";
 
+constexpr std::string_view watchdog_unit = R"(
+mkdir -p /etc/systemd/system/pgtorii.service.d
+cat >/etc/systemd/system/pgtorii.service.d/host.conf <<'END'
+# This replaces the package's file, so that pgtorii votes without waiting for PostgreSQL to rejoin.
+[Service]
+# A pgtorii that hangs is restarted, because its server connections hold their locks.
+WatchdogSec=20
+WatchdogSignal=SIGKILL
+END
+)";
+
 constexpr std::string_view start_services = R"(
 systemctl daemon-reload
 systemctl enable {0}
@@ -149,7 +160,10 @@ std::string install_script(const plan& setup, const site_host& host,
     for (const auto& each : files)
         text += fmt::format("put {} {}\n", install_options(each.access), each.name);
     std::vector<std::string_view> services;
-    if (host.watchdog_id) services.emplace_back("pgtorii");
+    if (host.watchdog_id) {
+        text += watchdog_unit;
+        services.emplace_back("pgtorii");
+    }
     if (setup.enables_rejoin(host)) {
         text += fmt::format(rejoin_units, etc());
         services.emplace_back("pgtorii-rejoin");

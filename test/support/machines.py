@@ -72,6 +72,8 @@ class Machine:
         for each in (SYSTEMD_UNITS / "postgresql@.service", SYSTEMD_UNITS / "postgresql.service",
                      PACKAGING / "pgtorii.service"):
             shutil.copy(each, units)
+        (units / "pgtorii.service.d").mkdir()
+        shutil.copy(PACKAGING / "pgtorii-local.conf", units / "pgtorii.service.d/host.conf")
         for each in ("sysinit", "basic", "multi-user", "network-online"):
             (units / f"{each}.target").write_text("[Unit]\nAllowIsolate=yes\n")
         (units / "service.d/output.conf").write_text(LOGGING_DROP_IN)

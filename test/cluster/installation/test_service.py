@@ -20,6 +20,16 @@ def test_the_service_manager_is_notified_of_readiness_and_shutdown():
         assert manager.recv(100) == b"STOPPING=1"
 
 
+def test_a_service_manager_with_a_watchdog_gets_keep_alive_messages():
+    with harness.Cluster(0) as cluster, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.settimeout(harness.WAIT_LIMIT)
+        path = harness.make_directory() / "notify"
+        manager.bind(str(path))
+        path.chmod(0o777)
+        with Gate(cluster, environment={"NOTIFY_SOCKET": str(path), "WATCHDOG_USEC": "1000000"}):
+            assert [manager.recv(100) for _ in range(4)].count(b"WATCHDOG=1") >= 3
+
+
 def test_a_restart_refuses_no_client():
     with harness.Cluster(0) as cluster, socket.create_server(("127.0.0.1", harness.hold_port())) as listener:
         port = listener.getsockname()[1]

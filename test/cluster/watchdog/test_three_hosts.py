@@ -121,6 +121,43 @@ def test_the_locks_of_a_lost_leader_are_released(cluster):
     cluster.wait_until_healthy()
 
 
+def test_the_locks_of_a_hung_leader_are_released(cluster):
+    hung = cluster.leader
+    with cluster.under_load() as writers, cluster.session() as holder:
+        holder.run("BEGIN; LOCK written")
+        hung.run("systemctl kill --signal=STOP pgtorii")
+        hung.log.wait_for("successfully started", hung.log.mark())
+        writers.wait_for_writes()
+    cluster.wait_until_healthy()
+
+
+def test_a_host_votes_while_its_server_is_being_rejoined(cluster):
+    machine = next(each for each in cluster.nodes if each is not cluster.primary)
+    machine.run("mv /etc/pgtorii/rejoin /etc/pgtorii/rejoin.real; install -m 755 <(cat) /etc/pgtorii/rejoin",
+                '#!/bin/sh\nwhile [ ! -e /run/copied ]; do sleep 0.2; done\nexec "$0.real" "$@"\n')
+    machine.run(f"systemctl stop pgtorii {cluster.unit}; systemctl start --no-block {cluster.unit} postgresql pgtorii")
+    try:
+        harness.wait_until(lambda: machine.call("systemctl is-active pgtorii").returncode == 0, "pgtorii runs")
+        assert machine.call(f"systemctl is-active {cluster.unit}").stdout.strip() == "activating"
+    finally:
+        machine.run("touch /run/copied")
+    cluster.wait_until_healthy()
+    machine.run("mv /etc/pgtorii/rejoin.real /etc/pgtorii/rejoin")
+
+
+def test_a_standby_that_was_cut_off_finds_its_wal(cluster):
+    primary = cluster.primary
+    absent = next(each for each in cluster.nodes if each not in (primary, cluster.leader))
+    assert [cluster.sql(each, "SHOW max_slot_wal_keep_size") for each in cluster.nodes] == ["8GB"] * 3
+    cluster.sql(primary, "ALTER SYSTEM SET wal_keep_size = 0;\nSELECT pg_reload_conf()")
+    cluster.cut_off(absent)
+    cluster.sql(primary, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication;\nSET synchronous_commit = local;\n"
+                + "SELECT txid_current(), pg_switch_wal();\nCHECKPOINT;\n" * 4)
+    cluster.lan.heal()
+    cluster.wait_until_healthy()
+    cluster.sql(primary, "ALTER SYSTEM SET wal_keep_size = '1GB';\nSELECT pg_reload_conf()")
+
+
 def test_a_leader_with_a_wrong_password_hands_over_for_a_failover(cluster):
     broken, primary = cluster.leader, cluster.primary
     with cluster.under_load() as writers:
