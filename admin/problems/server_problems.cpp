@@ -175,7 +175,9 @@ std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
                                           : "Its WAL receiver is connected, but does not stream.",
         .hint = fmt::format("After a restart of the primary, wait for it to reconnect. "
                             "Its primary_conninfo must point to {}, with a valid user and "
-                            "password. See the standby's server log for the cause.",
+                            "password. Its primary_slot_name, which a base backup inherits, must "
+                            "be empty or name a slot of its own there. See the standby's server "
+                            "log for the cause.",
                             primary ? fmt::format("{}, port {}", primary->hostname, primary->port)
                                     : "the primary")};
 }

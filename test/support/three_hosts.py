@@ -73,7 +73,7 @@ class Site:
             each.power_off()
         self.lan.close()
 
-    def add_server(self, name: str, primary: str | None) -> Machine:
+    def add_server(self, name: str, primary: str | None, backup_options: str = "") -> Machine:
         machine = self.machines[name] = Machine(self.lan, self.lan[name])
         machine.boot()
         issued = self.authority.issue(name, f"DNS:{name}")
@@ -85,7 +85,7 @@ class Site:
         machine.run(f"cat >>{etc}/pg_hba.conf", manual_block("hostssl") + "\n")
         if primary:
             machine.run(f"cd /; rm -r {data}; runuser -u postgres -- pg_basebackup -c fast -R -D {data}"
-                        f" -d 'host={primary} user=replicator password=streams {TLS}'")
+                        f" {backup_options} -d 'host={primary} user=replicator password=streams {TLS}'")
         machine.run(f"systemctl enable --now {self.unit}")
         if not primary:
             self.sql(machine, "ALTER ROLE postgres PASSWORD 'boss';"

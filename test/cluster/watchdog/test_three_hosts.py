@@ -192,7 +192,7 @@ def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
         with cluster.session() as conn:
             assert conn.one("PGPOOL SHOW num_init_children") == "30"
 
-        added = cluster.add_server("db4", cluster.primary.name)
+        added = cluster.add_server("db4", cluster.primary.name, "-C -S db4")
         edit_and_reload_all(cluster, "printf 'backend_%s3 = %s\\n' hostname db4 port 5432 weight 1 application_name db4"
                                      " >>pgpool.conf")
         harness.wait_until(lambda: [each["code"] for each in cluster.status()["problems"]] == ["wrong_standby_name"],
@@ -207,7 +207,9 @@ def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
         harness.wait_until(reads_from_new_standby, "the new standby gets reads")
         edit_and_reload_all(cluster, "sed -i '/^backend_[a-z_]*3 /d' pgpool.conf")
         cluster.wait_until_healthy()
+        added.run(f"systemctl stop {cluster.unit}")
         added.power_off()
+        cluster.sql(cluster.primary, "SELECT pg_drop_replication_slot('db4')")
 
         primary = cluster.primary
         for role in ("pgtorii", "pgtorii_failover"):
