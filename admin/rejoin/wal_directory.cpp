@@ -72,7 +72,11 @@ std::set<std::string> wal_directory::unarchived_files(bool archives) const
     for (const auto& each : entries_of(path_)) {
         if (fs::exists(status_of(each.filename(), ".ready"))) names.insert(each.filename());
     }
-    if (!archives || control_.state == server_state::in_recovery) return names;
+    // A standby's base backup has the primary's state until its first start. The primary archives
+    // its segments, of which the last may be incomplete here.
+    const bool is_copy = fs::exists(path_.parent_path() / "backup_label") &&
+                         fs::exists(path_.parent_path() / "standby.signal");
+    if (!archives || is_copy || control_.state == server_state::in_recovery) return names;
     for (const auto& each : segments()) {
         const auto name = file_of(each).filename();
         if (each.timeline_id == control_.timeline_id && !fs::exists(status_of(name, ".done")))

@@ -128,6 +128,8 @@ def test_wal_that_cannot_be_archived_is_saved_for_the_next_run():
         outcome = cluster.rejoin(old, "--allow-basebackup")
         assert (outcome.status, outcome.actions) == (0, ["pg_basebackup"]), outcome.text
         assert re.search("WARNING: .* no space left", outcome.text) and saved_unarchived(old) == pending
+        for each in old.directory.glob("pg_wal/archive_status/*.done"):  # pg_basebackup may not mark its last segment
+            each.unlink()
         if cluster.major >= 15:
             old.configure(archive_command="true", archive_library="basic_archive")
             assert "archive_library" in cluster.rejoin(old).text and saved_unarchived(old) == pending
