@@ -50,14 +50,18 @@ check::configuration configuration_of(const core::command_line& call,
             .cluster = std::move(cluster)};
 }
 
-std::vector<problems::problem> find_notices(const check::configuration& conf,
-                                            const check::cluster_facts& facts,
-                                            const check::stored_state& stored)
+/// Returns the problems and notices about the servers' configurations.
+std::vector<problems::problem> examine_surveys(const check::configuration& conf,
+                                               const check::cluster_facts& facts,
+                                               const check::stored_state& stored)
 {
     problems::server_surveys surveys;
     for (const auto& each : facts.servers) surveys[each.node] = each.survey;
-    return problems::find_server_notices(conf, stored.evidence, stored.decided, surveys,
-                                         std::chrono::system_clock::now());
+    auto found = problems::find_fixed_conninfos(conf, stored.evidence, surveys);
+    problems::append(found,
+                     problems::find_server_notices(conf, stored.evidence, stored.decided, surveys,
+                                                   std::chrono::system_clock::now()));
+    return found;
 }
 
 }  // namespace
@@ -114,7 +118,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         if (const auto obstacle = problems::find_failover_obstacle(conf, forecast, stored.decided);
             obstacle && !problems::find_zero_priorities(stored.evidence))
             add_risks({check::as_finding(conf, *obstacle, conf.file)});
-        add(check::as_findings(conf, find_notices(conf, facts, stored)));
+        add(check::as_findings(conf, examine_surveys(conf, facts, stored)));
         add(check::check_rejoin_credentials(conf, facts, call.pcp_file, read.tls.servers));
         if (const auto closed = problems::find_hba_rejecting_all(conf.values, *read.login))
             add({check::as_finding(conf, *closed, call.hba_file)});

@@ -117,7 +117,8 @@ private:
 
     bool can_be_reconfigured(const server_facts& server) const
     {
-        return state_of(server).may_alter_system && server.replication.reload_error.empty();
+        return state_of(server).may_alter_system && server.replication.reload_error.empty() &&
+               !server.survey.has_fixed_conninfo;
     }
 
     void check_promotion()

@@ -49,6 +49,13 @@ void explain_failover(const plan& setup, std::ostream& terminal)
     if (!std::ranges::all_of(setup.cluster.servers, &found_server::can_rewind))
         terminal << "wal_log_hints takes effect when a server is restarted. Until then, a former "
                     "primary needs a base backup to rejoin.\n";
+    for (const auto& each : setup.cluster.servers) {
+        if (each.lacks_slot)
+            terminal << fmt::format(
+                "WARNING: {} gets no replication slot: max_replication_slots on "
+                "the primary is too low, or the slot's name is taken\n",
+                each.where.text());
+    }
     if (std::ranges::any_of(setup.cluster.servers, &found_server::has_slots) &&
         !std::ranges::all_of(setup.cluster.servers, &found_server::limits_slots))
         terminal

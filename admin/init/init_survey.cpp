@@ -243,6 +243,7 @@ private:
                 "SELECT 'yes' FROM pg_catalog.pg_replication_slots WHERE slot_name = " +
                     quote_literal(name));
             server.needs_slot = is_taken[0].empty() && free_count-- > spare_slot_count;
+            server.lacks_slot = !server.needs_slot;
         }
     }
 

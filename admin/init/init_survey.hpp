@@ -22,6 +22,7 @@ struct found_server {
     bool has_slots = false;
     /// It streams from the primary without a replication slot, and the primary has room for one.
     bool needs_slot = false;
+    bool lacks_slot = false;  ///< Likewise, but there is no room, or the name is taken.
 };
 
 /// The servers of a cluster and the user's privileges, as found by `pgtorii init`.

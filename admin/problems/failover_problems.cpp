@@ -61,6 +61,26 @@ std::optional<problem> find_failover_obstacle(const configuration& conf,
         .grace = ha::outage::grace};
 }
 
+std::vector<problem> find_fixed_conninfos(const configuration& conf,
+                                          const ha::cluster_evidence& evidence,
+                                          const server_surveys& surveys)
+{
+    std::vector<problem> found;
+    for (const auto& [node, survey] : surveys) {
+        const auto* const server = evidence.find(node);
+        if (!conf.cluster.failover.seals_standbys() || !survey.has_fixed_conninfo || !server ||
+            !server->is_standby())
+            continue;
+        found.push_back(
+            {.code = "standby_cannot_be_sealed",
+             .node = node,
+             .message = "standby can be neither sealed nor repointed, which can block a failover",
+             .detail = "Its primary_conninfo is set on the command line.",
+             .hint = "Move primary_conninfo to a configuration file, and restart the standby."});
+    }
+    return found;
+}
+
 std::optional<problem> find_unguarded_failover(const configuration& conf,
                                                const ha::cluster_record& record)
 {

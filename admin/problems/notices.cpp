@@ -3,6 +3,7 @@
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/failover_problems.hpp"
 #include "admin/problems/server_problems.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -32,13 +33,14 @@ constexpr std::string_view uncompared_prefixes[] = {
     "hot_standby", "in_hot_standby", "max_standby_", "primary_", "promote_trigger_file",
     "recovery_", "restore_command", "sync_replication_slots", "wal_receiver_",
     // pgtorii sets them, or other rules examine them.
-    "archive_", "default_transaction_read_only", "synchronized_standby_slots",
-    "synchronous_standby_names"};
+    "archive_", "synchronized_standby_slots", "synchronous_standby_names"};
 
 bool is_muted(const configuration& conf, std::string_view code, std::string_view subject)
 {
-    const auto& muted = conf.values.muted_notices;
-    return muted.contains(std::string{code}) || muted.contains(fmt::format("{}:{}", code, subject));
+    const auto specific = fmt::format("{}:{}", code, subject);
+    return std::ranges::any_of(conf.values.muted_notices.items, [&](const std::string& each) {
+        return equals_ignoring_case(each, code) || equals_ignoring_case(each, specific);
+    });
 }
 
 std::vector<problem> as_notices(const configuration& conf, std::vector<problem> found)
@@ -144,6 +146,17 @@ std::vector<problem> find_rewind_obstacles(int node, const server_survey& server
     return found;
 }
 
+std::optional<problem> find_fixed_timeline(int node, const server_survey& standby)
+{
+    if (!standby.settings.contains("recovery_target_timeline")) return std::nullopt;
+    return problem{.code = "standby_cannot_follow",
+                   .node = node,
+                   .message = "after a failover, this standby will not follow the new primary",
+                   .detail = fmt::format("recovery_target_timeline is {}.",
+                                         value_of(standby, "recovery_target_timeline")),
+                   .hint = "Set recovery_target_timeline = latest on this node, and restart it."};
+}
+
 std::optional<problem> find_unbounded_copies(int node, const server_survey& standby,
                                              const ha::cluster_record& record)
 {
@@ -179,7 +192,10 @@ std::vector<problem> find_server_notices(const configuration& conf,
         if (!is_replicated || !survey || !each.answers || each.config.is_discovered) continue;
         if (conf.cluster.failover.promotes())
             append(found, find_rewind_obstacles(each.id(), *survey));
-        if (each.is_standby()) append(found, find_unbounded_copies(each.id(), *survey, record));
+        if (each.is_standby()) {
+            append(found, find_fixed_timeline(each.id(), *survey));
+            append(found, find_unbounded_copies(each.id(), *survey, record));
+        }
         if (const auto* const primary = survey_of(record.primary); primary && is_candidate(each))
             append(found, compare_with_primary(conf, each.id(), *survey, *primary));
     }

@@ -3,6 +3,7 @@
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/cluster_problems.hpp"
 #include "admin/problems/discovery_problems.hpp"
+#include "admin/problems/failover_problems.hpp"
 #include "admin/problems/lookup_probe.hpp"
 #include "admin/problems/notices.hpp"
 #include "admin/problems/secret_problems.hpp"
@@ -146,6 +147,7 @@ const std::vector<problem>& problem_monitor::refresh()
                                             details.record));
         append(notices, find_server_notices(configuration_, details.seen, details.record,
                                             surveys_.surveys(), when.wall));
+        append(found, find_fixed_conninfos(configuration_, details.seen, surveys_.surveys()));
         append(found, find_failed_discovery(configuration_, details.discovery_failure));
         for (const auto& each : server_config_errors_) {
             if (details.seen.find(each.node)) found.push_back(each);

@@ -15,7 +15,8 @@ constexpr const char* changed_settings_query =
     " pg_catalog.string_agg(pg_catalog.concat(name, '=', CASE WHEN vartype OPERATOR(pg_catalog.=)"
     " 'string' AND name OPERATOR(pg_catalog.~) 'command|conninfo|passw|passphrase|secret|token|key'"
     " THEN '{}' ELSE pg_catalog.translate(pg_catalog.left(pg_catalog.current_setting(name), 200),"
-    " E'\\n', ' ') END), E'\\n') FROM pg_catalog.pg_settings"
+    " E'\\n', ' ') END), E'\\n'), pg_catalog.bool_or(name OPERATOR(pg_catalog.=) 'primary_conninfo'"
+    " AND source OPERATOR(pg_catalog.=) 'command line') FROM pg_catalog.pg_settings"
     " WHERE setting OPERATOR(pg_catalog.<>) ALL (ARRAY[COALESCE(boot_val, ''), '(disabled)'])";
 
 constexpr const char* client_hba_hash_query =
@@ -30,8 +31,9 @@ runtime::awaitable<server_survey> survey_server(ha::sql_connection& server)
     server_survey found;
     const auto is_superuser =
         co_await server.ask(fmt::format(changed_settings_query, server_survey::hidden));
-    if (server.row().size() < 2) co_return found;
+    if (server.row().size() < 3) co_return found;
     found.is_known = true;
+    found.has_fixed_conninfo = server.row()[2] == "t";
     for (std::string_view rest = server.row()[1]; !rest.empty();) {
         const auto line = rest.substr(0, rest.find('\n'));
         rest.remove_prefix(std::min(line.size() + 1, rest.size()));

@@ -19,6 +19,7 @@ struct server_survey {
     std::map<std::string, std::string, std::less<>> settings{};
     /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.
     std::string client_hba_hash{};
+    bool has_fixed_conninfo = false;  ///< primary_conninfo is set on the command line.
 };
 
 /// By node ID.

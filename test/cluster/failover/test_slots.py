@@ -127,9 +127,9 @@ def test_an_invalid_slot_on_the_candidate_is_replaced():
 def test_invalid_slots_are_replaced_when_their_standby_returns():
     with cluster_with_slots() as (servers, gate, _):
         wait_for_slot_copies(gate, 1)
-        gate.stop()
         for server in servers[:2]:
             server.set("max_slot_wal_keep_size", "16MB")
+        gate.stop()
         # Node 2 gets all the WAL, as if from an archive, while its slot falls behind.
         servers[2].set("primary_slot_name", "")
         gate.cluster.wait_for_replay()

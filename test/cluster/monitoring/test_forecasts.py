@@ -127,6 +127,30 @@ def test_differences_between_servers_are_notices():
                                "no notice is left")
 
 
+def test_settings_that_hinder_a_standby_are_reported():
+    with harness.Cluster(1) as cluster:
+        standby = cluster.standbys[0]
+        standby.set("default_transaction_read_only", "on")
+        standby.run("ALTER SYSTEM SET recovery_target_timeline = 'current'")
+        option = "--primary_conninfo=" + standby.one("SHOW primary_conninfo")
+        standby.stop()
+        standby.process = harness.start_process([cluster.programs / "postgres", "-D", standby.directory, "-p",
+                                                 standby.port, "-k", cluster.directory, option], standby.log.path,
+                                                as_owner=True)
+        standby.wait_until_accepting()
+        with Gate(cluster, **CHECKS) as gate:
+            wait_for(gate, "problems", "standby_cannot_be_sealed")
+            wait_for(gate, "notices", "standby_cannot_follow")
+            wait_for(gate, "notices", "parameters_differ", "default_transaction_read_only is on")
+            assert "at risk: it cannot be sealed" in check_report(gate)
+            gate.reload(muted_notices="Parameters_Differ:DEFAULT_transaction_read_only")
+            wait_until_gone(gate, "notices", "parameters_differ")
+            standby.run("ALTER SYSTEM SET recovery_target_timeline = 'latest'")
+            restart(standby)
+            wait_until_gone(gate, "notices", "standby_cannot_follow")
+            harness.wait_until(lambda: breakages.status(gate).returncode == 0, "there is no problem")
+
+
 def test_a_server_that_could_not_be_rewound_is_a_notice():
     with harness.Cluster(1) as cluster, Gate(cluster, **CHECKS) as gate:
         for server in cluster.servers:
