@@ -33,7 +33,8 @@ constexpr std::string_view uncompared_prefixes[] = {
     "hot_standby", "in_hot_standby", "max_standby_", "primary_", "promote_trigger_file",
     "recovery_", "restore_command", "sync_replication_slots", "wal_receiver_",
     // pgtorii sets them, or other rules examine them.
-    "archive_", "synchronized_standby_slots", "synchronous_standby_names"};
+    "archive_", "full_page_writes", "wal_keep_size", "wal_log_hints", "synchronized_standby_slots",
+    "synchronous_standby_names"};
 
 bool is_muted(const configuration& conf, std::string_view code, std::string_view subject)
 {
