@@ -19,7 +19,8 @@ if(NOT PGTORII_SANITIZE)
   set_tests_properties(${PGTORII_VARIANT}_unit_faults_checker PROPERTIES LABELS unit TIMEOUT 60)
   add_test(NAME ${PGTORII_VARIANT}_long_faults COMMAND ${faults} ${options} --count 200 --jobs 8)
   add_test(NAME ${PGTORII_VARIANT}_long_faults_heal COMMAND ${faults} ${options} --heal 50 --seed 5 6 --count 1)
-  set_tests_properties(${PGTORII_VARIANT}_long_faults ${PGTORII_VARIANT}_long_faults_heal
+  add_test(NAME ${PGTORII_VARIANT}_long_faults_site COMMAND ${faults} ${options} --site --count 200 --jobs 12)
+  set_tests_properties(${PGTORII_VARIANT}_long_faults ${PGTORII_VARIANT}_long_faults_heal ${PGTORII_VARIANT}_long_faults_site
     PROPERTIES LABELS long TIMEOUT 7200 PROCESSORS 2
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endif()

@@ -1,5 +1,6 @@
 """Runs seeds, each in a process of its own, and prints the summary."""
 
+import functools
 import multiprocessing
 import multiprocessing.connection
 import signal
@@ -13,6 +14,7 @@ import harness
 from gate import Gate
 
 from .healing import HealingTrial
+from .site_trial import SiteTrial
 from .trial import TEST_ERROR, Trial
 
 TIME_LIMIT = 600  # seconds for one seed
@@ -34,13 +36,13 @@ class Result(NamedTuple):
     explanation: str = ""  # a summary to print instead of the description, if that was saved to a file
 
 
-def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, rounds: int, settings: dict, pipe) -> None:
+def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, rounds: int, make_trial, pipe) -> None:
     harness.install_clean_up()
     signal.signal(signal.SIGALRM, _time_out)
     signal.alarm(TIME_LIMIT + rounds * ROUND_LIMIT)
     harness.template_home, Gate.program = templates, program
     try:
-        trial = HealingTrial(seed, rounds, settings) if rounds else Trial(seed)
+        trial = make_trial(seed)
         trial.run()
         explanation = ""
         if keep and trial.findings:
@@ -59,9 +61,12 @@ def _time_out(*_) -> None:
 
 
 def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: bool, rounds: int,
-        settings: dict) -> bool:
+        settings: dict, on_site: bool = False) -> bool:
     """Returns whether all seeds pass. Each runs a random fault schedule or, with `rounds`, that many changes of the
-    primary with these pgtorii `settings`."""
+    primary with these pgtorii `settings`, or with `on_site` the faults of three hosts."""
+    make_trial = SiteTrial if on_site else Trial
+    if rounds:
+        make_trial = functools.partial(HealingTrial, rounds=rounds, settings=settings)
     harness.install_clean_up()
     templates = tempfile.TemporaryDirectory(prefix="pgtorii-")  # Not from the harness: a child would remove it.
     context = multiprocessing.get_context("fork")
@@ -70,7 +75,7 @@ def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: 
         while waiting and len(running) < jobs:
             seed, (reader, writer) = waiting.pop(), context.Pipe(duplex=False)
             process = context.Process(target=_run_seed, daemon=True,
-                                      args=(seed, program, Path(templates.name), keep, rounds, settings, writer))
+                                      args=(seed, program, Path(templates.name), keep, rounds, make_trial, writer))
             process.start()
             writer.close()
             running[reader] = seed, process, time.monotonic()
@@ -89,7 +94,7 @@ def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: 
                 print(result.description if verbose else result.explanation or result.description,
                       end="\n\n", flush=True)
     templates.cleanup()
-    return _summarize(results, shows_zeros=not rounds)
+    return _summarize(results, shows_zeros=make_trial is Trial)
 
 
 def _summarize(results: list[tuple[int, Result]], shows_zeros: bool) -> bool:

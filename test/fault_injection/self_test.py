@@ -2,7 +2,7 @@
 
 import unittest
 
-from . import archive, checker, messages, schedule
+from . import archive, checker, messages, schedule, site_schedule
 from .events import Events
 from .history import (ACKNOWLEDGED, ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, UNKNOWN,
                       UNPROVEN, Command, DirectWrite, History, Report, Row, SingleFailure, Snapshot, Write)
@@ -197,3 +197,20 @@ class ScheduleTest(unittest.TestCase):
     def test_every_kind_of_event_occurs(self):
         kinds = {event.kind for seed in range(100) for events in schedule.draw(seed)[1] for event in events}
         self.assertEqual(kinds, {name for name in vars(Events) if not name.startswith("_")})
+
+
+class SiteScheduleTest(unittest.TestCase):
+    def test_writes_are_excused_only_if_no_node_can_serve(self):
+        def faults(*cuts: tuple[int, int], **hosts: set[int]) -> site_schedule.Faults:
+            return site_schedule.Faults(frozenset(map(frozenset, cuts)),
+                                        **{name: frozenset(each) for name, each in hosts.items()})
+        for case, must_serve in ((faults((0, 1), (1, 2), full_disks={0, 1, 2}), True),
+                                 (faults((0, 1), without_carrier={0, 1}), True),
+                                 (faults((0, 1), without_carrier={0, 2}), False),
+                                 (faults(unverified={1, 2}), True), (faults(unverified={0, 1, 2}), False)):
+            self.assertEqual(case.must_serve(), must_serve, case)
+
+    def test_every_kind_of_fault_occurs(self):
+        rounds = [each for seed in range(100) for each in site_schedule.draw(seed).rounds]
+        for name in vars(site_schedule.Faults()):
+            self.assertTrue(any(getattr(each, name) for each in rounds), name)
