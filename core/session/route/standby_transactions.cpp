@@ -86,6 +86,10 @@ std::optional<std::vector<std::string>> tables_used_again_by(analysis_access ses
     if (!facts || may_use_any_table(session, facts)) return std::nullopt;
     const auto query = query_run_by(session, facts);
     const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
+    // No lookup is made once the transaction may have run DDL itself. A name can then stand for any
+    // view or parent.
+    if (!catalog && routing::needs_catalog(*query) && session.client().catalog().is_relied_on())
+        return std::nullopt;
     auto tables = tables_used_by(session, facts);
     if (catalog) session.work().standby.add_members(catalog->trees, tables);
     return tables;

@@ -79,6 +79,18 @@ def test_code_with_unknown_effects_counts_as_a_use_of_every_table(cluster):
             reader.query("ROLLBACK")
 
 
+def test_a_view_or_parent_is_recognized_after_code_that_may_have_run_ddl(cluster):
+    unknown = "DO $$BEGIN EXECUTE 'SELECT ' || 1; END$$"
+    with clients_of(cluster) as (reader, admin):
+        for first, ddl, again in (("v", "ALTER TABLE t DROP j", "v"), ("t", "ALTER TABLE t DROP j", "v"),
+                                  ("p", "ALTER TABLE p1 RENAME TO p3", "p")):
+            read_on_standby(cluster, reader, admin, first)
+            assert reader.query(unknown).error is None and admin.query(ddl).error is None
+            error = reader.query(read(again)).error
+            assert (error and error["C"]) == "40001", (first, again)
+            reader.query("ROLLBACK")
+
+
 def test_a_read_whose_tables_are_not_known_counts_for_every_table(cluster):
     cluster.run("CREATE OR REPLACE FUNCTION public.counted() RETURNS TABLE (n bigint) STABLE SET search_path = app"
                 " LANGUAGE plpgsql AS $$BEGIN RETURN QUERY SELECT count(*) FROM t; END$$")
