@@ -268,10 +268,12 @@ def test_routing(cluster):
 
 
 def test_operating(cluster):
-    commands, show, user, requests, scrape_config, session, *_, console, pools = blocks_of(ROOT / "docs/operating.md")
+    commands, show, user, requests, scrape_config, session, *_, console, pools, muted = blocks_of(
+        ROOT / "docs/operating.md")
     machine = AdminHost(cluster, "enable_pool_hba = on")
     machine.write("pcp.conf", "")
     machine.run_block(console)
+    machine.run_block(muted)
     machine.write("prometheus.yml", scrape_config + "\n")
     machine.run("promtool check config prometheus.yml")
     with machine.running_proxy():
@@ -330,7 +332,7 @@ def test_performance(cluster):
 
 def test_pcp(cluster):
     machine = AdminHost(cluster, "health_check_period = 1", f"backend_application_name1 = '{cluster.standbys[0].name}'")
-    *_, inspect, form, passwords, _, _ = blocks_of(ROOT / "docs/operating.md")
+    *_, inspect, form, passwords, _, _, _ = blocks_of(ROOT / "docs/operating.md")
     assert form == "host:port:user:password"
     for command in passwords.splitlines():
         machine.run(command, "wonderland\nwonderland\n")
