@@ -40,6 +40,15 @@ put() {{
 command -v pgtorii >/dev/null || fail "the pgtorii package is not installed"
 )sh";
 
+/// A link follows the renewals of the original. That is used only if this host has the same file.
+constexpr std::string_view link_or_copy_script =
+    R"sh(if cmp -s {name} {original} && runuser -u postgres -- test -r {original}; then
+    [ "$(readlink {etc}/{name})" = {original} ] || ln -s --backup=numbered {original} {etc}/{name}
+else
+    put -m 644 {name}
+fi
+)sh";
+
 constexpr std::string_view interface_check_script =
     R"(grep -q '^ *{0}:' /proc/net/dev || fail "interface {0} does not exist: correct it in pgpool.conf and in this script"
 )";
@@ -119,6 +128,20 @@ std::string_view install_options(file_access access)
     return "-m 600 -o postgres";
 }
 
+/// Returns the file of which `name` is a copy, if the services can refer to it. They cannot see
+/// home directories or temporary ones.
+std::string linkable_original(const plan& setup, std::string_view name)
+{
+    if (name != copied_ca_name && name != copied_crl_name) return {};
+    const auto& tls = setup.where.tls;
+    const auto path = std::filesystem::path{name == copied_ca_name ? tls.backend_ssl_ca_cert
+                                                                   : tls.backend_ssl_crl_file}
+                          .lexically_normal()
+                          .string();
+    const bool is_visible = path.starts_with("/etc/") || path.starts_with("/usr/");
+    return is_visible && !path.starts_with(fmt::format("{}/", core::own_directory)) ? path : "";
+}
+
 std::string rejoin_conninfo(const plan& setup)
 {
     const auto& tls = setup.where.tls;
@@ -157,8 +180,13 @@ std::string install_script(const plan& setup, const site_host& host,
         text += fmt::format(systemd_unit_check_script,
                             systemd_unit_of(setup.cluster.servers[host.servers.front()]));
     text += fmt::format("\nmkdir -p {}\n", core::own_directory);
-    for (const auto& each : files)
-        text += fmt::format("put {} {}\n", install_options(each.access), each.name);
+    for (const auto& each : files) {
+        const auto original = linkable_original(setup, each.name);
+        text += original.empty()
+                    ? fmt::format("put {} {}\n", install_options(each.access), each.name)
+                    : fmt::format(link_or_copy_script, etc(), fmt::arg("name", each.name),
+                                  fmt::arg("original", ha::shell_word(original)));
+    }
     std::vector<std::string_view> services;
     if (host.watchdog_id) {
         text += watchdog_unit;

@@ -32,6 +32,7 @@ def test_the_site_passes_its_check_and_serves_most_connections_of_the_servers(cl
     for each in cluster.nodes:
         assert "0 errors" in each.run(manual_block("pgtorii status"))
         each.run("! grep -rqw boss /etc/pgtorii")
+        each.run("test /etc/pgtorii/servers-ca.crt -ef /etc/ssl/db-ca.crt")  # so that it follows a change of CA
     for _ in range(2):  # the second time, the previous leader must have closed its connections
         with contextlib.ExitStack() as sessions:
             for _ in range(60):
