@@ -128,8 +128,10 @@ private:
 
     void check_feedback(server standby)
     {
-        if (!standby->replication.lacks_standby_feedback ||
-            standby->replication.has_unlimited_replay_delay || !conf_.values.load_balance_mode ||
+        const auto& survey = standby->survey;
+        if (!conf_.cluster.compares_histories() || !facts_of(standby).in_recovery ||
+            !survey.is_known || survey.settings.contains("hot_standby_feedback") ||
+            survey.has_unlimited_replay_delay() || !conf_.values.load_balance_mode ||
             conf_.node(standby->node).weight <= 0)
             return;
         report(
@@ -229,7 +231,8 @@ private:
         if (const auto broken =
                 problems::find_broken_stream(*evidence_.find(standby.node), primary))
             return report(*broken);
-        // With synchronous_mode, check_synchronous() reports a wrong application_name as an error.
+        // With synchronous_mode, the rule wrong_standby_name reports a wrong application_name as an
+        // error.
         if (primary_ && !conf_.cluster.failover.owns_standby_names()) check_name(standby);
     }
 

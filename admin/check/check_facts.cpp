@@ -53,6 +53,13 @@ ha::cluster_evidence evidence_of(const configuration& conf, const cluster_facts&
     return evidence;
 }
 
+problems::server_surveys surveys_of(const cluster_facts& facts)
+{
+    problems::server_surveys surveys;
+    for (const auto& each : facts.servers) surveys[each.node] = each.survey;
+    return surveys;
+}
+
 bool uses_online_recovery(const config::settings& values)
 {
     return values.backend_clustering_mode == config::clustering_mode::streaming_replication &&

@@ -39,19 +39,6 @@ struct attempt {
 struct user_privileges {
     bool is_superuser = false;
     bool sees_statistics = false;  ///< The user can read all columns of pg_stat_replication.
-    bool is_alter_system_off = false;
-};
-
-/// The server settings that a failover depends on and the replication check does not read.
-struct replication_facts {
-    int version = 0;  ///< server_version_num, or 0 if the server did not respond.
-    std::string synchronous_commit{};
-    /// The error in the server's configuration files that would make a reload fail, or empty.
-    std::string reload_error{};
-    bool has_unlimited_replay_delay = false;        ///< max_standby_streaming_delay is -1.
-    bool lacks_standby_feedback = false;            ///< A standby with hot_standby_feedback off.
-    std::optional<std::string> slot_name{};         ///< primary_slot_name
-    std::vector<std::string> synchronized_slots{};  ///< synchronized_standby_slots
 };
 
 /// The probe results for one configured server.
@@ -62,7 +49,6 @@ struct server_facts {
     /// Pgtorii's logins with another user or database than that of `role_check`.
     std::vector<attempt> other_logins;
     problems::server_survey survey{};
-    replication_facts replication{};
     rehearsal_facts rehearsal{};
 };
 
@@ -119,6 +105,8 @@ struct cluster_facts {
 /// Returns the results of the probes in the form that the failover logic reads, as of `when`.
 ha::cluster_evidence evidence_of(const configuration& conf, const cluster_facts& facts,
                                  clock::time_point when = {});
+
+problems::server_surveys surveys_of(const cluster_facts& facts);
 
 /// Whether online recovery is set up.
 bool uses_online_recovery(const config::settings& values);

@@ -15,11 +15,6 @@ config::diagnostic finding(config::severity level, std::string place, std::strin
     return {level, std::move(place), 0, config::printable(message), config::printable(hint)};
 }
 
-std::string place_of(const ha::node_config& node)
-{
-    return fmt::format("node {} ({}:{})", node.id, node.hostname, node.port);
-}
-
 std::string cause_of(const ha::observation& observed)
 {
     if (!observed.message.empty()) return shortened(observed.message);
@@ -33,6 +28,7 @@ config::diagnostic as_finding(const configuration& conf, const problems::problem
 {
     auto place = item.node < 0 ? file : place_of(conf.node(item.node));
     const auto hint = problems::hint_for_manager(conf, item.hint);
+    if (item.detail.empty()) return finding(item.level, std::move(place), item.message, hint);
     // A detail that is a full sentence precedes the hint. A server error is appended to the
     // message.
     if (item.detail.ends_with('.') && !item.detail.ends_with("..."))

@@ -15,9 +15,6 @@ namespace pgtorii::admin::check {
 config::diagnostic finding(config::severity level, std::string place, std::string_view message,
                            std::string_view hint);
 
-/// Returns, for example, "node 1 (db1:5432)".
-std::string place_of(const ha::node_config& node);
-
 /// Returns why a probe failed: the server's error message, or else the connection error.
 std::string cause_of(const ha::observation& observed);
 
@@ -31,6 +28,7 @@ std::vector<config::diagnostic> as_findings(const configuration& conf,
                                             const std::vector<problems::problem>& all);
 
 using problems::passwd_command;
+using problems::place_of;
 using problems::shortened;
 using problems::sql_name;
 

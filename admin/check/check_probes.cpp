@@ -1,7 +1,6 @@
 #include "admin/check/check_probes.hpp"
 
 #include "admin/check/rehearsal_probes.hpp"
-#include "admin/check/replication_probes.hpp"
 #include "admin/cli/server_challenge.hpp"
 #include "config/parameters/address_lists.hpp"
 #include "config/parameters/database_names.hpp"
@@ -16,6 +15,7 @@
 #include "ha/client/password_source_io.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/client/sql_connection_io.hpp"
+#include "ha/orders/sql_action_io.hpp"
 #include "ha/patroni/patroni_io.hpp"
 #include "ha/recovery/recovery_plan.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
@@ -157,7 +157,6 @@ private:
         const auto& own = server.role_check.observed.facts;
         const auto node = node_of(server.node, server.role_check.by.as);
         ha::order_target target{executor_, tls_, node, {}, {}, nullptr};
-        server.rehearsal = co_await read_rehearsal_facts(target);
         const auto& rules = conf_.cluster.failover;
         const auto observed = evidence_of(conf_, facts_);
         for (const auto& each : observed.servers) {
@@ -340,12 +339,13 @@ private:
         const auto is_superuser = bool_column(connection, 0);
         const auto sees_statistics = bool_column(connection, 1);
         if (is_superuser && sees_statistics)
-            server.rights = user_privileges{*is_superuser, *sees_statistics,
-                                            *is_superuser &&
-                                                !server.role_check.observed.facts.may_alter_system};
+            server.rights = user_privileges{*is_superuser, *sees_statistics};
         server.survey = co_await problems::survey_server(connection);
-        if (conf_.cluster.compares_histories())
-            server.replication = co_await read_replication_facts(connection);
+        if (!conf_.cluster.failover.seals_standbys()) co_return;
+        server.survey.files.reload_error = co_await connection.ask(ha::reload_error_query);
+        if (server.role_check.observed.facts.may_alter_system)
+            server.survey.files.is_unwritable =
+                co_await problems::is_auto_conf_unwritable(connection);
     }
 
     void choose_server()

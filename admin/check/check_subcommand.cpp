@@ -8,10 +8,8 @@
 #include "admin/check/check_probes.hpp"
 #include "admin/check/check_rejoin.hpp"
 #include "admin/check/check_running.hpp"
-#include "admin/check/check_slots.hpp"
 #include "admin/check/check_start.hpp"
 #include "admin/check/check_state.hpp"
-#include "admin/check/check_synchronous.hpp"
 #include "admin/check/check_watchdog.hpp"
 #include "admin/check/detection_time.hpp"
 #include "admin/check/rehearsal.hpp"
@@ -19,6 +17,7 @@
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/failover_problems.hpp"
 #include "admin/problems/notices.hpp"
+#include "admin/problems/rule_table.hpp"
 #include "admin/problems/suggestions.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/control/pid_file.hpp"
@@ -50,17 +49,26 @@ check::configuration configuration_of(const core::command_line& call,
             .cluster = std::move(cluster)};
 }
 
-/// Returns the problems and notices about the servers' configurations.
-std::vector<problems::problem> examine_surveys(const check::configuration& conf,
-                                               const check::cluster_facts& facts,
-                                               const check::stored_state& stored)
+/// Applies a rule that `pgtorii status` shares. Only notices can be muted here.
+std::vector<config::diagnostic> apply_rule(const problems::rule& rule,
+                                           const problems::site_facts& site)
 {
-    problems::server_surveys surveys;
-    for (const auto& each : facts.servers) surveys[each.node] = each.survey;
-    auto found = problems::find_fixed_conninfos(conf, stored.evidence, surveys);
-    problems::append(found,
-                     problems::find_server_notices(conf, stored.evidence, stored.decided, surveys,
-                                                   std::chrono::system_clock::now()));
+    auto found = rule.apply(site);
+    std::erase_if(found, [&site](const problems::problem& each) {
+        return each.level == config::severity::notice &&
+               problems::is_muted(site.conf, each.code, each.subject);
+    });
+    return check::as_findings(site.conf, found);
+}
+
+std::vector<config::diagnostic> check_muted_notices(const check::configuration& conf)
+{
+    std::vector<config::diagnostic> found;
+    for (const auto& each : problems::unknown_muted_notices(conf))
+        found.push_back(check::finding(
+            config::severity::warning, conf.file,
+            fmt::format("\"{}\" in muted_notices is not the code of a notice", each),
+            "Use the code that pgtorii status shows in brackets. Problems cannot be muted."));
     return found;
 }
 
@@ -112,13 +120,19 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         if (checks_this_host) add_risks(check::check_peers(conf, facts, account.is_running));
         if (checks_this_host) add(check::check_load_balancing(conf, facts, account.is_running));
         add(check::check_failover(conf, facts));
-        add_risks(check::check_synchronous(conf, facts, stored.record));
-        add_risks(check::check_slots(conf, facts, stored.record));
+        const auto surveys = check::surveys_of(facts);
+        const problems::site_facts site{conf, stored.evidence, stored.decided, surveys,
+                                        std::chrono::system_clock::now()};
+        for (const auto& each : problems::rule_table())
+            each.is_failover_risk ? add_risks(apply_rule(each, site)) : add(apply_rule(each, site));
+        for (const auto& each : stored.evidence.servers)
+            add_risks(
+                check::as_findings(conf, problems::find_slot_problems(conf, each, stored.record)));
         const auto forecast = check::forecast_of(conf, stored);
         if (const auto obstacle = problems::find_failover_obstacle(conf, forecast, stored.decided);
             obstacle && !problems::find_zero_priorities(stored.evidence))
             add_risks({check::as_finding(conf, *obstacle, conf.file)});
-        add(check::as_findings(conf, examine_surveys(conf, facts, stored)));
+        add(check_muted_notices(conf));
         add(check::check_rejoin_credentials(conf, facts, call.pcp_file, read.tls.servers));
         if (const auto closed = problems::find_hba_rejecting_all(conf.values, *read.login))
             add({check::as_finding(conf, *closed, call.hba_file)});

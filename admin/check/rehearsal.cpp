@@ -1,8 +1,8 @@
 #include "admin/check/rehearsal.hpp"
 
 #include "admin/check/check_findings.hpp"
+#include "admin/problems/promotion_risks.hpp"
 #include "config/text/text.hpp"
-#include "ha/orders/slot_order.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -12,8 +12,6 @@
 
 namespace pgtorii::admin::check {
 namespace {
-
-constexpr std::size_t wal_senders_index = 2;  // in ha::server_facts::hot_standby_settings
 
 const ha::server_facts& state_of(const server_facts& server)
 {
@@ -25,19 +23,15 @@ bool has_login_succeeded(const attempt& tried)
     return tried.observed.verdict == ha::verdict::answered;
 }
 
-std::string lower_settings(const server_facts& standby, const server_facts& primary)
-{
-    return problems::lower_settings(state_of(standby), state_of(primary), primary.node);
-}
-
 /// Predicts the result of a failover to one standby, the candidate for promotion.
 class candidate_rehearsal {
 public:
-    candidate_rehearsal(const configuration& conf, const cluster_facts& facts,
+    candidate_rehearsal(const problems::site_facts& site, const cluster_facts& facts,
                         const server_facts& primary, const server_facts& candidate,
                         std::vector<config::diagnostic>& findings)
-        : conf_(conf),
-          rules_(conf.cluster.failover),
+        : site_(site),
+          conf_(site.conf),
+          rules_(site.failover()),
           facts_(facts),
           primary_(primary),
           candidate_(candidate),
@@ -55,11 +49,13 @@ public:
         if (!forecast.obstacle.empty() && !forecast.lacks_only_seals)
             return "will fail: " + forecast.obstacle;
         check_promotion();
+        // The rule promotion_at_risk has reported their causes.
+        for (const auto& each : problems::risks_of(site_, evidence_of(candidate_)))
+            add_risk(each.effect);
         for (const auto& each : facts_.servers) {
             if (&each != &candidate_) check_follower(each);
         }
-        check_wal_senders();
-        check_free_slots();
+        if (!candidate_.survey.is_known) unverified_.emplace_back("its replication slots");
         check_clients();
         add_related_findings(related);
         auto text = risks_.empty() ? std::string{unverified_.empty() ? "ready" : "no problem found"}
@@ -93,32 +89,29 @@ private:
         return {};
     }
 
-    /// Adds a risk to the prediction, and a warning with its cause and remedy.
-    void warn(const std::string& effect, std::string_view cause, std::string_view hint)
+    const ha::server_evidence& evidence_of(const server_facts& server) const
     {
-        risks_.push_back(effect);
-        findings_.push_back(
-            finding(config::severity::warning, place_of(conf_.node(candidate_.node)),
-                    fmt::format("after a failover to this node, {}: {}", effect, cause), hint));
+        return *site_.evidence.find(server.node);
     }
 
-    void warn_of_follower(const server_facts& server, std::string_view cause, std::string_view hint)
+    void add_risk(const std::string& effect)
     {
-        const bool is_primary = &server == &primary_;
-        const auto* const effect = is_primary ? "cannot become its standby" : "will not follow";
-        const auto risk = fmt::format("node {} {}", server.node, effect);
-        if (std::ranges::count(risks_, risk) == 0) risks_.push_back(risk);
-        findings_.push_back(finding(config::severity::warning, place_of(conf_.node(server.node)),
-                                    fmt::format("after a failover to {}, this {} {}: {}",
-                                                place_of(conf_.node(candidate_.node)),
-                                                is_primary ? "server" : "standby", effect, cause),
-                                    hint));
+        if (std::ranges::count(risks_, effect) == 0) risks_.push_back(effect);
+    }
+
+    /// Adds a risk to the prediction, and a warning with its cause and remedy.
+    void warn(const problems::promotion_risk& risk)
+    {
+        add_risk(risk.effect);
+        const auto& item = risk.finding;
+        findings_.push_back(finding(item.level, place_of(conf_.node(item.node)),
+                                    item.message + ": " + item.detail, item.hint));
     }
 
     bool can_be_reconfigured(const server_facts& server) const
     {
-        return state_of(server).may_alter_system && server.replication.reload_error.empty() &&
-               !server.survey.has_fixed_conninfo;
+        return state_of(server).may_alter_system && server.survey.files.reload_error.empty() &&
+               !server.survey.files.is_unwritable && !server.survey.has_fixed_conninfo;
     }
 
     void check_promotion()
@@ -132,11 +125,6 @@ private:
             risks_.emplace_back("it cannot be sealed");
         if (candidate_.rights && candidate_.rights->sees_statistics && !own.is_receiving)
             risks_.emplace_back("it is not streaming");
-        if (const auto lower = lower_settings(candidate_, primary_); !lower.empty())
-            warn("it can shut down", lower, "Raise the setting on this node, and restart it.");
-        if (own.is_read_only && own.fenced_timeline == 0 && !state_of(primary_).is_read_only)
-            warn("writes will fail", "default_transaction_read_only is on",
-                 "Turn it off on this node. A standby is read-only without it.");
     }
 
     void check_follower(const server_facts& server)
@@ -148,9 +136,6 @@ private:
             return mark_unverified("sr_check_user cannot connect to it");
         if (state_of(server).system_identifier != state_of(candidate_).system_identifier)
             return mark_unverified("it belongs to another cluster");
-        if (const auto lower = lower_settings(server, candidate_); !lower.empty())
-            warn_of_follower(server, lower,
-                             "Use the same value on all servers. A change needs a restart.");
         if (!rules_.moves_standbys()) return;
         if (&server != &primary_ && !can_be_reconfigured(server))
             return risks_.push_back(
@@ -161,45 +146,8 @@ private:
         const auto& test = found->second;
         if (test.what == stream_test::outcome::untested) mark_unverified(test.cause);
         if (test.what == stream_test::outcome::failed)
-            warn_of_follower(server, test.cause, test.hint);
-    }
-
-    void check_wal_senders()
-    {
-        const auto needed = std::ssize(facts_.servers) - 1;
-        const int limit = state_of(candidate_).hot_standby_settings[wal_senders_index];
-        if (limit < needed)
-            warn("it will lack WAL senders",
-                 fmt::format("max_wal_senders = {}, but the other servers need {}", limit, needed),
-                 "Raise max_wal_senders on all servers, and restart them, the standbys first.");
-    }
-
-    void check_free_slots()
-    {
-        const auto& own = candidate_.rehearsal;
-        const auto slot_of = [](const server_facts& each) {
-            return each.replication.slot_name.value_or("");
-        };
-        const auto exists = [&](const std::string& name) {
-            return std::ranges::count(state_of(candidate_).slots, name,
-                                      &ha::replication_slot::name) > 0;
-        };
-        int missing_count = 0;
-        for (const auto& each : facts_.servers) {
-            if (&each == &candidate_ || exists(slot_of(each))) continue;
-            // A former primary gets a replication slot if the new primary used one as a standby.
-            if (&each == &primary_
-                    ? !slot_of(candidate_).empty() && !exists(ha::default_slot_name(each.node))
-                    : !slot_of(each).empty())
-                ++missing_count;
-        }
-        if (!own.free_slot_count)
-            unverified_.emplace_back("its replication slots");
-        else if (*own.free_slot_count < missing_count)
-            warn("it will lack replication slots",
-                 fmt::format("the other servers need {} more, but max_replication_slots leaves {}",
-                             missing_count, *own.free_slot_count),
-                 "Drop unused slots on this node, or raise max_replication_slots and restart it.");
+            warn(problems::follower_risk(evidence_of(candidate_), evidence_of(server), test.cause,
+                                         test.hint));
     }
 
     void check_clients()
@@ -210,15 +158,13 @@ private:
                     fmt::format("user {} cannot log in there", config::in_quotes(each.by.as.user)));
         }
         if (!facts_.auth_query_error.empty()) risks_.emplace_back("auth_query fails");
-        if (!conf_.values.auth_query.empty() && conf_.values.auth_query_node == primary_.node)
-            warn("users cannot be looked up", "auth_query_node names the present primary",
-                 "Set auth_query_node = -1.");
         const auto& own = candidate_.rehearsal;
         if (own.rejected_client)
-            warn(fmt::format("clients cannot log in as {}",
-                             config::in_quotes(own.rejected_client->user)),
-                 cause_of(own.rejected_client->observed),
-                 "Compare its pg_hba.conf with that of the primary.");
+            warn(problems::candidate_risk(evidence_of(candidate_),
+                                          fmt::format("clients cannot log in as {}",
+                                                      config::in_quotes(own.rejected_client->user)),
+                                          cause_of(own.rejected_client->observed),
+                                          "Compare its pg_hba.conf with that of the primary."));
         else if (candidate_.survey.client_hba_hash.empty() ||
                  primary_.survey.client_hba_hash.empty())
             unverified_.emplace_back("client logins (sr_check_user cannot read pg_hba.conf)");
@@ -240,6 +186,7 @@ private:
             risks_.push_back(fmt::format("see above for {}", fmt::join(places, " and ")));
     }
 
+    const problems::site_facts& site_;
     const configuration& conf_;
     const ha::failover_config& rules_;
     const cluster_facts& facts_;
@@ -267,10 +214,14 @@ rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& fac
         return result;
     }
     const auto& primary = *std::ranges::find_if(facts.servers, is_primary);
+    const auto evidence = evidence_of(conf, facts);
+    const auto surveys = surveys_of(facts);
+    const ha::cluster_record no_history;
+    const problems::site_facts site{conf, evidence, no_history, surveys};
     for (const auto& each : facts.servers) {
         if (&each == &primary) continue;
         const auto verdict =
-            candidate_rehearsal{conf, facts, primary, each, result.findings}.verdict(related,
+            candidate_rehearsal{site, facts, primary, each, result.findings}.verdict(related,
                                                                                      forecast);
         result.predictions.push_back(config::printable(
             fmt::format("failover to {}: {}", place_of(conf.node(each.node)), verdict)));

@@ -17,13 +17,12 @@ struct stream_test {
     std::string hint{};
 };
 
-/// The data from one server that is needed to predict the result of a failover.
+/// The results of trying the connections that one server would make or get after a failover.
 struct rehearsal_facts {
     struct rejection {
         std::string user;
         ha::observation observed;
     };
-    std::optional<int> free_slot_count{};  ///< Free replication slots; nullopt if unknown.
     /// The first user of pool_passwd that the primary accepts and this server does not.
     std::optional<rejection> rejected_client{};
     /// The tests of replication from each failover candidate to this server, by the candidate's

@@ -12,10 +12,6 @@
 namespace pgtorii::admin::check {
 namespace {
 
-constexpr const char* slot_capacity_query =
-    "SELECT pg_catalog.current_setting('max_replication_slots')::int - pg_catalog.count(*)"
-    " FROM pg_catalog.pg_replication_slots";
-
 /// A kind of error from libpq. The texts may name {from}, {to}, {user}, {host} and {port}.
 struct stream_error {
     std::string_view pattern;  ///< A pattern for the shell's `case`.
@@ -108,16 +104,6 @@ runtime::awaitable<stream_test> test_conninfo(const ha::order_target& target,
 }
 
 }  // namespace
-
-runtime::awaitable<rehearsal_facts> read_rehearsal_facts(ha::order_target target)
-{
-    ha::sql_connection server{target.home, target.node, target.tls, target.node.check_timeout};
-    rehearsal_facts facts;
-    const auto free_count = co_await server.ask(slot_capacity_query);
-    if (free_count.empty()) co_return facts;
-    facts.free_slot_count = ha::number_from<int>(free_count, 10);
-    co_return facts;
-}
 
 runtime::awaitable<stream_test> test_stream(ha::order_target target, bool is_standby)
 {

@@ -231,7 +231,6 @@ private:
             if (!standby || standby == primary || !standby->is_standby()) continue;
             append(problems_, find_broken_stream(*standby, &primary->config));
             append(problems_, find_replay_problems(*standby, primary, record_));
-            append(problems_, find_wrong_standby_name(conf_, *standby));
             if (node.is_valid()) append(problems_, find_lag(conf_.cluster.delay, node));
             if (conf_.cluster.compares_histories()) inspect_upstream(*standby, *primary);
         }

@@ -1,5 +1,6 @@
 #include "admin/problems/failover_problems.hpp"
 
+#include "admin/problems/wording.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <fmt/format.h>
@@ -61,39 +62,83 @@ std::optional<problem> find_failover_obstacle(const configuration& conf,
         .grace = ha::outage::grace};
 }
 
-std::vector<problem> find_fixed_conninfos(const configuration& conf,
-                                          const ha::cluster_evidence& evidence,
-                                          const server_surveys& surveys)
+std::vector<problem> find_unreloadable_servers(const site_facts& site)
 {
     std::vector<problem> found;
-    for (const auto& [node, survey] : surveys) {
-        const auto* const server = evidence.find(node);
-        if (!conf.cluster.failover.seals_standbys() || !survey.has_fixed_conninfo || !server ||
-            !server->is_standby())
-            continue;
+    for (const auto* each : site.responding()) {
+        const auto& error = site.survey_of(*each).files.reload_error;
+        if (!site.failover().seals_standbys() || error.empty()) continue;
         found.push_back(
-            {.code = "standby_cannot_be_sealed",
-             .node = node,
-             .message = "standby can be neither sealed nor repointed, which can block a failover",
-             .detail = "Its primary_conninfo is set on the command line.",
-             .hint = "Move primary_conninfo to a configuration file, and restart the standby."});
+            {.level = severity::error,
+             .node = each->id(),
+             .message = "the server cannot reload its configuration, which can block a failover",
+             .detail = shortened(error),
+             .hint = "Correct that file."});
     }
     return found;
 }
 
-std::optional<problem> find_unguarded_failover(const configuration& conf,
-                                               const ha::cluster_record& record)
+std::vector<problem> find_unsealable_standbys(const site_facts& site)
 {
-    const auto& rules = conf.cluster.failover;
+    std::vector<problem> found;
+    for (const auto* each : site.responding()) {
+        if (!site.failover().seals_standbys() || !each->is_standby()) continue;
+        const auto add = [&](const char* cause, const char* hint) {
+            found.push_back(
+                {.node = each->id(),
+                 .message =
+                     "standby can be neither sealed nor repointed, which can block a failover",
+                 .detail = cause,
+                 .hint = hint});
+        };
+        if (const auto& survey = site.survey_of(*each); survey.has_fixed_conninfo)
+            add("Its primary_conninfo is set on the command line.",
+                "Move primary_conninfo to a configuration file, and restart the standby.");
+        else if (survey.files.is_unwritable)
+            add("Its postgresql.auto.conf or data directory is not writable.",
+                "Make both writable by the user that runs PostgreSQL.");
+    }
+    return found;
+}
+
+std::vector<problem> find_missing_alter_system(const site_facts& site)
+{
+    std::vector<problem> found;
+    const auto& rules = site.failover();
+    if (!rules.promotes() || !site.primary()) return found;
+    for (const auto* each : site.responding()) {
+        if (each->facts.may_alter_system) continue;
+        if (!rules.restart_command.empty())
+            found.push_back(
+                {.level = severity::error,
+                 .node = each->id(),
+                 .subject = "restart_command",
+                 .message =
+                     "a switchover with restart_command cannot run ALTER SYSTEM on this node",
+                 .hint = "Make sr_check_user a superuser, and enable allow_alter_system."});
+        if (rules.moves_standbys() && each->facts.is_superuser == true)
+            found.push_back(
+                {.level = severity::error,
+                 .node = each->id(),
+                 .subject = "auto_promote",
+                 .message = "auto_promote cannot make this node follow a new primary",
+                 .detail = "allow_alter_system is off",
+                 .hint = "Enable allow_alter_system on this node, or set follow_primary_command."});
+    }
+    return found;
+}
+
+std::vector<problem> find_unguarded_failover(const site_facts& site)
+{
+    const auto& rules = site.failover();
     if (!rules.promotes() || rules.requires_proof() ||
-        rules.guard != config::sync_guard::automatic || record.sync.count == 0)
-        return std::nullopt;
-    return problem{.code = "failover_unguarded",
-                   .level = severity::notice,
-                   .message = "failover_command can lose synchronous commits",
-                   .detail = "It runs even if the standby that has confirmed them is unreachable.",
-                   .hint = "Set failover_synchronous_guard = on to block such a failover, or off "
-                           "to accept the loss."};
+        rules.guard != config::sync_guard::automatic || site.record.sync.count == 0)
+        return {};
+    return {{.level = severity::notice,
+             .message = "failover_command can lose synchronous commits",
+             .detail = "It runs even if the standby that has confirmed them is unreachable.",
+             .hint = "Set failover_synchronous_guard = on to block such a failover, or off to "
+                     "accept the loss."}};
 }
 
 }  // namespace pgtorii::admin::problems

@@ -2,7 +2,7 @@
 
 #include "admin/problems/configuration.hpp"
 #include "admin/problems/problem.hpp"
-#include "admin/problems/server_survey.hpp"
+#include "admin/problems/site_facts.hpp"
 #include "ha/failover/failover_forecast.hpp"
 #include "ha/record/cluster_record.hpp"
 #include "ha/view/evidence.hpp"
@@ -21,13 +21,16 @@ std::optional<problem> find_failover_obstacle(const configuration& conf,
                                               const ha::failover_forecast& forecast,
                                               const ha::cluster_record& record);
 
+/// Reports the servers that cannot reload, because their configuration files have an error.
+std::vector<problem> find_unreloadable_servers(const site_facts& site);
+
 /// Reports the standbys that a failover could neither seal nor repoint.
-std::vector<problem> find_fixed_conninfos(const configuration& conf,
-                                          const ha::cluster_evidence& evidence,
-                                          const server_surveys& surveys);
+std::vector<problem> find_unsealable_standbys(const site_facts& site);
+
+/// Reports the servers on which a failover or switchover needs ALTER SYSTEM, but may not run it.
+std::vector<problem> find_missing_alter_system(const site_facts& site);
 
 /// Gives notice that failover_command can lose synchronous commits, unless the file says so.
-std::optional<problem> find_unguarded_failover(const configuration& conf,
-                                               const ha::cluster_record& record);
+std::vector<problem> find_unguarded_failover(const site_facts& site);
 
 }  // namespace pgtorii::admin::problems

@@ -2,30 +2,29 @@
 
 #include "admin/problems/configuration.hpp"
 #include "admin/problems/problem.hpp"
-#include "admin/problems/server_survey.hpp"
-#include "ha/record/cluster_record.hpp"
-#include "ha/view/evidence.hpp"
 #include "ha/watchdog/watchdog_report.hpp"
 
-#include <chrono>
 #include <filesystem>
+#include <string>
+#include <string_view>
 #include <vector>
 
 /// A notice reports what does no harm now, but may after a promotion or in time. It changes no exit
-/// status. These functions leave out what muted_notices names.
+/// status. Those about the servers are in the rule_table().
 namespace pgtorii::admin::problems {
 
-std::vector<problem> find_server_notices(const configuration& conf,
-                                         const ha::cluster_evidence& evidence,
-                                         const ha::cluster_record& record,
-                                         const server_surveys& surveys,
-                                         std::chrono::system_clock::time_point now);
+/// Returns true if muted_notices names the code, or the code with this subject.
+bool is_muted(const configuration& conf, std::string_view code, std::string_view subject);
 
-std::vector<problem> find_watchdog_notices(const configuration& conf,
-                                           const ha::watchdog_report& report);
+/// Leaves out the muted findings, and gives the others the severity of a notice.
+std::vector<problem> as_notices(const configuration& conf, std::vector<problem> found);
+
+/// Returns the items of muted_notices that name no notice.
+std::vector<std::string> unknown_muted_notices(const configuration& conf);
+
+std::vector<problem> find_watchdog_notices(const ha::watchdog_report& report);
 
 /// `space` is that of the file system of work_dir.
-std::vector<problem> find_disk_notices(const configuration& conf,
-                                       const std::filesystem::space_info& space);
+std::vector<problem> find_disk_notices(const std::filesystem::space_info& space);
 
 }  // namespace pgtorii::admin::problems

@@ -16,12 +16,12 @@ using config::severity;
 
 /// Something that needs an administrator's attention now, or a notice (see notices.hpp).
 struct problem {
-    std::string_view code;  ///< A string literal that scripts rely on; see docs/operating.md.
+    std::string_view code{};  ///< A string literal that scripts rely on; see docs/operating.md.
     severity level = severity::warning;
     int node = -1;          ///< -1 if the problem does not concern a single server.
     std::string subject{};  ///< Distinguishes problems with the same code and node.
     std::string message{};  ///< What is wrong. Does not name the node.
-    std::string detail{};   ///< The cause.
+    std::string detail{};   ///< The cause, unless the message names it.
     std::string hint{};     ///< The remedy.
     /// A condition that is normal for a moment is listed only after it has lasted this long.
     clock::duration grace{};

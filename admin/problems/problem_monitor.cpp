@@ -3,11 +3,10 @@
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/cluster_problems.hpp"
 #include "admin/problems/discovery_problems.hpp"
-#include "admin/problems/failover_problems.hpp"
 #include "admin/problems/lookup_probe.hpp"
 #include "admin/problems/notices.hpp"
+#include "admin/problems/rule_table.hpp"
 #include "admin/problems/secret_problems.hpp"
-#include "admin/problems/server_problems.hpp"
 #include "admin/problems/watchdog_problems.hpp"
 #include "admin/problems/wording.hpp"
 #include "config/text/text.hpp"
@@ -15,7 +14,6 @@
 #include "core/runtime/control/background_job.hpp"
 #include "core/runtime/log/log.hpp"
 #include "ha/client/password_source_io.hpp"
-#include "ha/orders/sql_action_io.hpp"
 #include "ha/view/status_file_io.hpp"
 
 #include <fmt/format.h>
@@ -104,7 +102,7 @@ void log_changes(const problem_list::changes& changed)
 problem_monitor::problem_monitor(core::operations& process, const core::command_line& call)
     : process_(process),
       pcp_file_(call.pcp_file),
-      surveys_(process)
+      surveys_(process, configuration_)
 {
     configuration_.file = call.config_file;
 }
@@ -115,7 +113,6 @@ void problem_monitor::start()
     process_.admin_tasks().spawn([this] { return monitor_files(); });
     if (!process_.cluster()) return;
     process_.admin_tasks().spawn([this] { return monitor_auth_query(); });
-    process_.admin_tasks().spawn([this] { return monitor_server_configs(); });
     process_.admin_tasks().spawn([this] { return surveys_.run(); });
 }
 
@@ -138,20 +135,18 @@ const std::vector<problem>& problem_monitor::refresh()
     adopt_settings();
     const ha::moment when{clock::now(), std::chrono::system_clock::now()};
     auto found = find_watchdog_problems(process_.watchdog());
-    auto notices = find_watchdog_notices(configuration_, process_.watchdog());
-    append(notices, find_disk_notices(configuration_, work_space_));
+    auto notices = find_watchdog_notices(process_.watchdog());
+    append(notices, find_disk_notices(work_space_));
     for (const auto& name : process_.unresolved_peers()) found.push_back(unresolved_peer(name));
     if (const auto* const cluster = process_.cluster()) {
         const auto details = cluster->details();
         append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,
                                             details.record));
-        append(notices, find_server_notices(configuration_, details.seen, details.record,
-                                            surveys_.surveys(), when.wall));
-        append(found, find_fixed_conninfos(configuration_, details.seen, surveys_.surveys()));
+        const site_facts site{configuration_, details.seen, details.record, surveys_.surveys(),
+                              when.wall};
+        append(found, apply_rules(site, listing::problem));
+        append(notices, apply_rules(site, listing::notice));
         append(found, find_failed_discovery(configuration_, details.discovery_failure));
-        for (const auto& each : server_config_errors_) {
-            if (details.seen.find(each.node)) found.push_back(each);
-        }
         append(found, find_hba_rejecting_all(*settings_, *details.login));
         if (details.seen.find(lookup_.node))
             append(found, find_lookup_problem(configuration_, lookup_));
@@ -163,7 +158,7 @@ const std::vector<problem>& problem_monitor::refresh()
     append(found, find_secret_problems(process_.last_secret_check()));
     append(found, pcp_file_error_);
     log_changes(list_.update(std::move(found), when));
-    log_changes(notices_.update(std::move(notices), when));
+    log_changes(notices_.update(as_notices(configuration_, std::move(notices)), when));
     return list_.current();
 }
 
@@ -223,33 +218,6 @@ runtime::awaitable<> problem_monitor::monitor_files()
         pause.expires_after(pcp_file_error_ ? refresh_period : period);
         const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
         if (std::get<0>(wait_result)) co_return;
-    }
-}
-
-/// Periodically checks the servers' configuration files for errors. The query makes a server parse
-/// those files, so it is not part of each replication check.
-runtime::awaitable<> problem_monitor::monitor_server_configs()
-{
-    constexpr std::chrono::seconds period_min{10};
-    constexpr std::chrono::seconds query_timeout{5};
-    const auto executor = process_.admin_tasks().home();
-    runtime::timer pause{executor};
-    for (;;) {
-        pause.expires_after(std::max(period_min, process_.settings()->sr_check_period));
-        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
-        if (std::get<0>(wait_result)) co_return;
-        std::vector<ha::server_evidence> servers;
-        if (configuration_.cluster.failover.seals_standbys())
-            servers = process_.cluster()->details().seen.servers;
-        std::vector<problem> found;
-        for (const auto& each : servers) {
-            if (!each.config.is_configured || !each.answers || !each.facts.may_alter_system)
-                continue;
-            ha::sql_connection server{executor, each.config, process_.tls().servers, query_timeout};
-            const auto error = co_await server.ask(ha::reload_error_query);
-            if (!error.empty()) found.push_back(unreloadable_server(each.id(), shortened(error)));
-        }
-        server_config_errors_ = std::move(found);
     }
 }
 

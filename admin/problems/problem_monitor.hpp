@@ -34,7 +34,6 @@ public:
 private:
     runtime::awaitable<> refresh_periodically();
     runtime::awaitable<> monitor_auth_query();
-    runtime::awaitable<> monitor_server_configs();
     runtime::awaitable<> monitor_files();
     void adopt_settings();
     void report_impairment();
@@ -45,7 +44,6 @@ private:
     lookup_test lookup_;  // the result of the last auth_query test
     clock::time_point next_lookup_test_at_{};
     clock::time_point unimpaired_at_{};  // when this node was last able to serve clients
-    std::vector<problem> server_config_errors_;
     std::string pcp_file_;
     std::optional<problem> pcp_file_error_;
     std::filesystem::space_info work_space_{};

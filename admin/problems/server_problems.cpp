@@ -4,7 +4,6 @@
 #include "config/text/text.hpp"
 #include "ha/failover/slot_plan.hpp"
 #include "ha/record/replication.hpp"
-#include "ha/record/standby_names.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -278,25 +277,6 @@ std::vector<problem> find_slot_problems(const configuration& conf,
     return found;
 }
 
-std::optional<problem> find_wrong_standby_name(const configuration& conf,
-                                               const ha::server_evidence& standby)
-{
-    const auto& name = standby.config.application_name;
-    const auto& used = standby.facts.standby_name;
-    if (conf.cluster.failover.synchronous_mode == config::sync_mode::off || name.empty() ||
-        used.empty() || ha::normalized_name(used) == ha::normalized_name(name))
-        return std::nullopt;
-    return problem{
-        .code = "wrong_standby_name",
-        .level = severity::error,
-        .node = standby.id(),
-        .message = "synchronous_mode cannot use this standby",
-        .detail = fmt::format("it streams as \"{}\", but backend_application_name{} is \"{}\"",
-                              used, standby.id(), name),
-        .hint =
-            fmt::format("Set application_name={} in its primary_conninfo, and reload it.", name)};
-}
-
 std::optional<problem> find_read_only_primary(const ha::server_evidence& server)
 {
     if (!server.is_writable() || !server.facts.is_read_only || server.facts.fenced_timeline != 0)
@@ -330,16 +310,6 @@ std::optional<problem> find_paused_failover(const configuration& conf,
                    .detail = "An administrator has paused it.",
                    .hint =
                        "Run pgtorii resume or pcp_resume_failover when the maintenance is over."};
-}
-
-problem unreloadable_server(int node, std::string error)
-{
-    return {.code = "server_configuration_invalid",
-            .level = severity::error,
-            .node = node,
-            .message = "the server cannot reload its configuration, which can block a failover",
-            .detail = std::move(error),
-            .hint = "Correct that file."};
 }
 
 problem detached_node(int node)

@@ -32,11 +32,6 @@ std::optional<problem> find_read_only_primary(const ha::server_evidence& server)
 std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
                                           const ha::node_config* primary);
 
-/// Reports a standby whose application_name differs from backend_application_name, so that
-/// synchronous_mode cannot use it.
-std::optional<problem> find_wrong_standby_name(const configuration& conf,
-                                               const ha::server_evidence& standby);
-
 /// Lists the settings because of which `standby` cannot replay the WAL of node `primary_id`.
 std::string lower_settings(const ha::server_facts& standby, const ha::server_facts& primary,
                            int primary_id);
@@ -55,9 +50,6 @@ std::optional<problem> find_zero_priorities(const ha::cluster_evidence& evidence
 
 std::optional<problem> find_paused_failover(const configuration& conf,
                                             const ha::cluster_record& record);
-
-/// Reports a server that cannot reload because its configuration files contain `error`.
-problem unreloadable_server(int node, std::string error);
 
 problem detached_node(int node);
 

@@ -1,5 +1,8 @@
 #include "admin/problems/server_survey.hpp"
 
+#include "config/text/text.hpp"
+#include "ha/view/number_text.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -16,13 +19,26 @@ constexpr const char* changed_settings_query =
     " 'string' AND name OPERATOR(pg_catalog.~) 'command|conninfo|passw|passphrase|secret|token|key'"
     " THEN '{}' ELSE pg_catalog.translate(pg_catalog.left(pg_catalog.current_setting(name), 200),"
     " E'\\n', ' ') END), E'\\n'), pg_catalog.bool_or(name OPERATOR(pg_catalog.=) 'primary_conninfo'"
-    " AND source OPERATOR(pg_catalog.=) 'command line') FROM pg_catalog.pg_settings"
+    " AND source OPERATOR(pg_catalog.=) 'command line'),"
+    " pg_catalog.current_setting('server_version_num'), pg_catalog.lower(pg_catalog.translate("
+    "pg_catalog.current_setting('synchronized_standby_slots', true), '\"', ''))"
+    " FROM pg_catalog.pg_settings"
     " WHERE setting OPERATOR(pg_catalog.<>) ALL (ARRAY[COALESCE(boot_val, ''), '(disabled)'])";
 
 constexpr const char* client_hba_hash_query =
     "SELECT pg_catalog.md5(pg_catalog.array_agg((type, database, user_name, address, netmask,"
     " auth_method, options))::pg_catalog.text) FROM pg_catalog.pg_hba_file_rules"
     " WHERE database OPERATOR(pg_catalog.<>) '{replication}'";
+
+// ALTER SYSTEM opens the old file for writing, and renames a new one over it. COPY reports the exit
+// status only in the detail of its error.
+constexpr const char* write_test_query =
+    "DO $$DECLARE detail text := ''; BEGIN BEGIN COPY (SELECT WHERE false) TO PROGRAM"
+    " 'test -w . && { test -w postgresql.auto.conf || ! test -e postgresql.auto.conf; } || exit "
+    "77';"
+    " EXCEPTION WHEN OTHERS THEN GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL; END;"
+    " PERFORM pg_catalog.set_config('pgtorii.exit_status', detail, true); END$$;"
+    " SELECT pg_catalog.substring(pg_catalog.current_setting('pgtorii.exit_status'), '[0-9]+')";
 
 }  // namespace
 
@@ -31,9 +47,12 @@ runtime::awaitable<server_survey> survey_server(ha::sql_connection& server)
     server_survey found;
     const auto is_superuser =
         co_await server.ask(fmt::format(changed_settings_query, server_survey::hidden));
-    if (server.row().size() < 3) co_return found;
+    if (server.row().size() < 5) co_return found;
     found.is_known = true;
     found.has_fixed_conninfo = server.row()[2] == "t";
+    found.version = ha::number_from<int>(server.row()[3], 10).value_or(0);
+    for (const auto name : config::split_list(server.row()[4], ','))
+        found.synchronized_slots.emplace_back(name);
     for (std::string_view rest = server.row()[1]; !rest.empty();) {
         const auto line = rest.substr(0, rest.find('\n'));
         rest.remove_prefix(std::min(line.size() + 1, rest.size()));
@@ -42,6 +61,12 @@ runtime::awaitable<server_survey> survey_server(ha::sql_connection& server)
     }
     if (is_superuser == "on") found.client_hba_hash = co_await server.ask(client_hba_hash_query);
     co_return found;
+}
+
+runtime::awaitable<bool> is_auto_conf_unwritable(ha::sql_connection& server)
+{
+    const auto exit_status = co_await server.ask(write_test_query);
+    co_return exit_status == "77";
 }
 
 }  // namespace pgtorii::admin::problems

@@ -6,8 +6,17 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <string_view>
+#include <vector>
 
 namespace pgtorii::admin::problems {
+
+/// What keeps ALTER SYSTEM and a reload from working on a server. It can change without a reload.
+struct config_file_faults {
+    std::string
+        reload_error{};  ///< The error in its files that would make a reload fail, or empty.
+    bool is_unwritable = false;  ///< It cannot replace postgresql.auto.conf.
+};
 
 /// The configuration of a server, as far as it matters after a promotion.
 struct server_survey {
@@ -20,11 +29,29 @@ struct server_survey {
     /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.
     std::string client_hba_hash{};
     bool has_fixed_conninfo = false;  ///< primary_conninfo is set on the command line.
+    int version = 0;                  ///< server_version_num
+    std::vector<std::string> synchronized_slots{};  ///< synchronized_standby_slots
+    config_file_faults files{};                     ///< Filled in by the caller.
+
+    /// Returns an empty string if the parameter has its built-in default.
+    std::string_view setting(std::string_view name) const
+    {
+        const auto found = settings.find(name);
+        return found == settings.end() ? std::string_view{} : found->second;
+    }
+    bool has_unlimited_replay_delay() const
+    {
+        return setting("max_standby_streaming_delay") == "-1";
+    }
 };
 
 /// By node ID.
 using server_surveys = std::map<int, server_survey>;
 
 runtime::awaitable<server_survey> survey_server(ha::sql_connection& server);
+
+/// Returns true if the server cannot replace postgresql.auto.conf, and false if it can or if that
+/// is unknown. It changes nothing, but runs a shell on the server's host, and so needs a superuser.
+runtime::awaitable<bool> is_auto_conf_unwritable(ha::sql_connection& server);
 
 }  // namespace pgtorii::admin::problems

@@ -1,5 +1,7 @@
 #include "admin/problems/survey_monitor.hpp"
 
+#include "ha/orders/sql_action_io.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -17,30 +19,52 @@ runtime::awaitable<> survey_monitor::run()
         if (std::get<0>(wait_result)) co_return;
         const auto details = process_.cluster()->details();
         const auto& servers = details.seen.servers;
-        if (!details.record.has_history || details.record.plan.is_active() ||
-            std::ranges::none_of(servers, &ha::server_evidence::is_standby))
-            continue;
+        if (details.record.plan.is_active()) continue;
+        const bool is_replicated = details.record.has_history &&
+                                   std::ranges::any_of(servers, &ha::server_evidence::is_standby);
         for (const auto& each : servers) {
-            if (each.answers && !each.config.is_discovered && each.config.look_period.count() > 0)
-                co_await update(each);
+            if (!each.config.is_configured || !each.answers) continue;
+            const bool is_compared =
+                is_replicated && !each.config.is_discovered && each.config.look_period.count() > 0;
+            co_await update(each, is_compared,
+                            conf_.cluster.failover.seals_standbys() && each.facts.may_alter_system);
         }
     }
 }
 
-runtime::awaitable<> survey_monitor::update(const ha::server_evidence& server)
+runtime::awaitable<> survey_monitor::update(const ha::server_evidence& server, bool is_compared,
+                                            bool examines_files)
 {
     constexpr std::chrono::seconds query_timeout{5};
     constexpr std::chrono::minutes retry_delay{1};
+    // The server parses its files for the query, so that is not part of each replication check.
+    constexpr std::chrono::seconds files_period_min{10};
+    constexpr std::chrono::minutes write_test_period{1};
     auto version = fmt::format("{} {} {}", server.facts.start_time, server.facts.reload_time,
                                server.facts.is_superuser.value_or(false));
     auto& last = attempts_[server.id()];
-    if (last.version == version && clock::now() < last.repeat_at) co_return;
+    auto& survey = surveys_[server.id()];
+    if (!examines_files) survey.files = {};
+    const bool is_outdated =
+        is_compared && (last.version != version || clock::now() >= last.repeat_at);
+    const auto files_period = std::max(files_period_min, conf_.values.sr_check_period);
+    if (!is_outdated && (!examines_files || clock::now() < last.files_read_at + files_period))
+        co_return;
     ha::sql_connection connection{process_.admin_tasks().home(), server.config,
                                   process_.tls().servers, query_timeout};
-    auto survey = co_await survey_server(connection);
-    last = {std::move(version),
-            survey.is_known ? clock::time_point::max() : clock::now() + retry_delay};
-    surveys_[server.id()] = std::move(survey);
+    if (is_outdated) {
+        auto next = co_await survey_server(connection);
+        next.files = std::move(survey.files);
+        survey = std::move(next);
+        last.version = std::move(version);
+        last.repeat_at = survey.is_known ? clock::time_point::max() : clock::now() + retry_delay;
+    }
+    if (!examines_files) co_return;
+    last.files_read_at = clock::now();
+    survey.files.reload_error = co_await connection.ask(ha::reload_error_query);
+    if (!is_outdated && !survey.files.is_unwritable && clock::now() < last.write_test_at) co_return;
+    last.write_test_at = clock::now() + write_test_period;
+    survey.files.is_unwritable = co_await is_auto_conf_unwritable(connection);
 }
 
 }  // namespace pgtorii::admin::problems

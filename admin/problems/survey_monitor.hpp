@@ -1,5 +1,6 @@
 #pragma once
 
+#include "admin/problems/configuration.hpp"
 #include "admin/problems/server_survey.hpp"
 #include "core/base/clock.hpp"
 #include "core/operations.hpp"
@@ -10,11 +11,16 @@
 namespace pgtorii::admin::problems {
 
 /// Surveys each server of a replicated cluster once after its start and after each of its reloads.
+/// Where a failover needs ALTER SYSTEM, it also examines the configuration files periodically.
 /// Control thread only.
 class survey_monitor {
 public:
-    /// `process` must outlive this object.
-    explicit survey_monitor(core::operations& process) : process_(process) {}
+    /// The arguments must outlive this object.
+    survey_monitor(core::operations& process, const configuration& conf)
+        : process_(process),
+          conf_(conf)
+    {
+    }
 
     /// Runs until it is canceled. Requires a process with a cluster.
     runtime::awaitable<> run();
@@ -24,11 +30,15 @@ private:
     struct attempt {
         std::string version{};  // of the server's configuration
         clock::time_point repeat_at{};
+        clock::time_point files_read_at = clock::now();
+        clock::time_point write_test_at{};  // when the next one is due
     };
 
-    runtime::awaitable<> update(const ha::server_evidence& server);
+    runtime::awaitable<> update(const ha::server_evidence& server, bool is_compared,
+                                bool examines_files);
 
     core::operations& process_;
+    const configuration& conf_;
     server_surveys surveys_;
     std::map<int, attempt> attempts_;
 };

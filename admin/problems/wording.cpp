@@ -43,4 +43,9 @@ std::string hint_for_manager(const configuration& conf, std::string_view hint)
                        : "Use the cluster manager to start or rebuild a server.");
 }
 
+std::string place_of(const ha::node_config& node)
+{
+    return fmt::format("node {} ({}:{})", node.id, node.hostname, node.port);
+}
+
 }  // namespace pgtorii::admin::problems

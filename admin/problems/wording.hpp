@@ -19,4 +19,7 @@ std::string passwd_command(const configuration& conf, std::string_view user);
 /// Under a cluster manager, replaces the sentences of `hint` that recommend pgtorii rejoin.
 std::string hint_for_manager(const configuration& conf, std::string_view hint);
 
+/// Returns, for example, "node 1 (db1:5432)".
+std::string place_of(const ha::node_config& node);
+
 }  // namespace pgtorii::admin::problems

@@ -9,7 +9,7 @@ namespace pgtorii::ha {
 
 error_code single_row_query::on_row(std::span<const std::byte> body)
 {
-    std::array<reply_column, 4> columns;
+    std::array<reply_column, 5> columns;
     if (const auto failure = read_columns(body, columns)) return failure;
     row_.clear();
     for (const auto& each : columns) row_.emplace_back(each.text);

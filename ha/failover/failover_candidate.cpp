@@ -256,7 +256,7 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
     auto standbys =
         servers_where(observed, [&](const auto& each) { return is_current_standby(record, each); });
     if (standbys.empty()) {
-        return {.reason = "No reachable standby is on the timeline of the failed primary.",
+        return {.reason = "No reachable standby is on the primary's timeline.",
                 .next_best = most_advanced_standby(record, observed)};
     }
     const auto serves = [&](const server_evidence* each) {

@@ -151,6 +151,47 @@ def test_settings_that_hinder_a_standby_are_reported():
             harness.wait_until(lambda: breakages.status(gate).returncode == 0, "there is no problem")
 
 
+def test_a_server_that_cannot_alter_its_settings_is_reported():
+    with harness.Cluster(1) as cluster:
+        files = [each.directory / "postgresql.auto.conf" for each in cluster.servers]
+        with Gate(cluster, synchronous_mode="on", **CHECKS) as gate:
+            harness.wait_until(lambda: cluster.primary.one("SHOW synchronous_standby_names"), "the standby is listed")
+            for file, server in zip(files, cluster.servers, strict=True):
+                file.chmod(0o400)
+                server.run("SELECT pg_reload_conf()")
+            assert wait_for(gate, "problems", "standby_cannot_be_sealed", "not writable")["node"] == 1
+            assert "cannot replace" in wait_for(gate, "notices", "synchronous_mode_hindered")["message"]
+            assert "at risk: it cannot be sealed" in check_report(gate)
+            for file in files:
+                file.chmod(0o600)
+            wait_until_gone(gate, "notices", "synchronous_mode_hindered")
+            harness.wait_until(lambda: breakages.status(gate).returncode == 0, "there is no problem")
+            cluster.primary.stop(signal.SIGKILL)
+            harness.wait_until(lambda: primary_node_id(gate) == 1, "the standby is promoted")
+
+
+def test_the_warnings_of_check_about_a_failover_are_notices():
+    with harness.Cluster(2) as cluster:
+        first, second = cluster.standbys
+        list_synchronous(cluster, "ANY 1 (primary, standby1, standby2)")
+        first.set("synchronous_standby_names", "ANY 2 (primary, standby1, standby2)")
+        second.set("synchronous_standby_names", "")
+        second.set("default_transaction_read_only", "on")
+        with Gate(cluster, muted_notices="commit_can_wait", **CHECKS) as gate:
+            codes = {"commits_can_wait": 1, "commits_unprotected": 2, "promotion_at_risk": 2}
+            notices = [wait_for(gate, "notices", code) for code in codes]
+            assert [each["node"] for each in notices] == list(codes.values())
+            assert breakages.status(gate).returncode == 0
+            report = check_report(gate)
+            for each in notices:
+                assert f"warning: {each['message'].partition('): ')[2]}: {each['detail']}" in report
+            assert '"commit_can_wait" in muted_notices is not the code of a notice' in report
+            list_synchronous(cluster, "ANY 1 (primary, standby1, standby2)")
+            second.set("default_transaction_read_only", "off")
+            for code in codes:
+                wait_until_gone(gate, "notices", code)
+
+
 def test_a_server_that_could_not_be_rewound_is_a_notice():
     with harness.Cluster(1) as cluster, Gate(cluster, **CHECKS) as gate:
         for server in cluster.servers:

@@ -340,7 +340,7 @@ TEST_CASE("A candidate is ready only if everything was verified")
     for (auto& each : fixture.facts.servers) {
         each.role_check.observed.facts.may_alter_system = true;
         each.role_check.observed.facts.hot_standby_settings = {100, 8, 1, 0, 64};
-        each.rehearsal = {.free_slot_count = 0};
+        each.survey.is_known = true;
         each.survey.client_hba_hash = "same";
     }
     auto& stream = fixture.facts.servers[0].rehearsal.streams[1];
