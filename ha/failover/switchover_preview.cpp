@@ -27,6 +27,12 @@ switchover_preview failover_machine::preview(int node, const cluster_evidence& o
     found.is_switchover = copy.record().plan.is_switchover;
     if (!found.is_switchover) return found;
     auto objection = switchover_steps{plan, observed}.objection_to_switchover();
+    // The switchover itself compares the slots by name, with queries of its own.
+    if (objection.empty() && server->facts.failover_slot_count <
+                                 observed.find(record().primary)->facts.failover_slot_count)
+        objection = fmt::format("node {} would lose logical failover slots of the primary; pgtorii "
+                                "check names the cause",
+                                node);
     if (!objection.empty()) found.refused = not_promotable(std::move(objection));
     return found;
 }

@@ -1,10 +1,13 @@
 """Subscriptions with failover slots outlast changes of the primary (PostgreSQL 17 and later)."""
 
 import contextlib
+import subprocess
 
 import harness
 from scenario import AdminGate, kill, prepared, row_count, stream_from
 from test_demotion import slot_names, wait_for_topology
+from test_forecasts import status
+from test_problems import check_report
 from test_slots import SLOT_NAMES, slot_value, switch_over, cluster_with_slots
 
 
@@ -55,6 +58,25 @@ def test_a_subscription_outlasts_switchovers_there_and_back():
             write_and_wait_for_subscriber(gate, subscriber)
         wait_for_standby_slots_setting(gate, 1, "standby1,standby2")
         assert "only_here" in slot_names(servers[0])
+
+
+def test_the_remedy_for_an_unsynchronized_failover_slot_names_what_is_missing():
+    with cluster_with_slots(is_logical=True) as (servers, gate, _), logical_subscriber(servers):
+        standby = servers[1]
+        standby.set("sync_replication_slots", "on")
+        standby.set("primary_slot_name", "")
+
+        def hint() -> str:
+            return next((each["hint"] for each in status(gate)["notices"]
+                         if (each["code"], each["node"]) == ("failover_slots_at_risk", 1)), "")
+        gate.until(lambda: "primary_slot_name" in hint() and "sync_replication_slots" not in hint(), "status warns")
+        assert hint() in check_report(gate)
+        rehearsed = subprocess.run([gate.program, "switchover", "--dry-run", "-f", gate.conf, "1"], text=True,
+                                   capture_output=True, check=False)
+        assert rehearsed.returncode != 0 and "logical failover slots" in rehearsed.stdout + rehearsed.stderr, rehearsed
+        standby.set("primary_slot_name", SLOT_NAMES[1])
+        synchronize_failover_slot(gate, standby)
+        gate.until(lambda: not hint(), "the notice is gone")
 
 
 def test_a_switchover_that_is_canceled_after_the_demotion_keeps_the_failover_slot():
