@@ -119,6 +119,7 @@ protected:
     /// Called when a node grants a vote or begins a disk write.
     virtual void on_vote_or_write(int) {}
     virtual void on_alarm(int, int) {}
+    virtual bool can_talk(int, int) const { return true; }
     void schedule_alarm(instant when, int alarm, int id)
     {
         schedule_event(when, what::alarm, id, {}, alarm);
@@ -312,7 +313,7 @@ inline void watchdog_simulator::send(int id, const watchdog_message& message)
     check_sent(self.storage, message);
     if (is_extension(message) && (self.is_old_release || other.is_old_release)) return;
     if (self.is_isolated || other.is_isolated || other.drops_incoming ||
-        with_probability(network_faults_.losses))
+        !can_talk(id, message.to) || with_probability(network_faults_.losses))
         return;
     const int copies = with_probability(network_faults_.duplicates) ? 2 : 1;
     for (int i = 0; i < copies; ++i) {
