@@ -1,5 +1,6 @@
 #include "core/cluster/cluster.hpp"
 
+#include "core/base/scope_exit.hpp"
 #include "core/cache/shared_results.hpp"
 #include "core/catalog/catalog_service.hpp"
 #include "core/links/connection_budget.hpp"
@@ -238,6 +239,11 @@ void cluster::publish_view()
 {
     const auto view = allowed_view();
     if (!publish_to_listeners(view)) return;
+    stopping_.on_view(*view_, *view, clock::now());
+    const int spared = stopping_.spared_node();
+    if (spared >= 0) pool_.drop_ended();
+    if (stopping_.node() >= 0 && !std::exchange(is_watching_stop_, true))
+        process_.tasks.spawn([this] { return watch_stopping_primary(); });
     bool is_other_server = false;  // a different server now has the primary's address
     for (const auto& node : view->nodes) {
         const auto id = static_cast<std::size_t>(node.id);
@@ -246,7 +252,8 @@ void cluster::publish_view()
             is_other_server = node.generation_min != before.generation_min;
         // Close the idle connections to an unusable or changed server. One that is shutting down
         // waits for its connections to close.
-        if (!node.is_valid() || node.is_closed || node.generation != before.generation)
+        if (!node.is_valid() || (node.is_closed && node.id != spared) ||
+            node.generation != before.generation)
             pool_.drop_node(node.id);
         const bool is_new =
             &before == &node || before.hostname != node.hostname || before.port != node.port;
@@ -266,14 +273,39 @@ void cluster::publish_view()
     causal_watch_->on_view(*view);
     users_.on_view(view);
     roles_.on_view(view);
-    on_each_context(
-        [view, stale_cache = has_new_primary ? cache_.get() : nullptr](cluster_context& context) {
-            context.publish(view);
-            if (!stale_cache) return;
-            pending_writes everything;
-            everything.add(stale_cache->tables.of({}, {}));
-            everything.begin();
-        });
+    on_each_context([view, spared, stale_cache = has_new_primary ? cache_.get() : nullptr](
+                        cluster_context& context) {
+        context.publish(view, spared);
+        if (!stale_cache) return;
+        pending_writes everything;
+        everything.add(stale_cache->tables.of({}, {}));
+        everything.begin();
+    });
+}
+
+/// While the primary rejects logins, closes its idle connections unless they are spared.
+awaitable<> cluster::watch_stopping_primary()
+{
+    constexpr std::chrono::milliseconds period{200};
+    const scope_exit finish{[this] { is_watching_stop_ = false; }};
+    runtime::timer pause{process_.control.get_executor()};
+    while (stopping_.node() >= 0) {
+        if (stopping_.spared_node() >= 0) {
+            const auto began = clock::now();
+            if (const auto found = co_await list_sessions())
+                stopping_.on_sessions(found->sessions, began);
+        }
+        if (const int node = stopping_.node(); node != stopping_.spared_node()) {
+            on_each_context([this, node](cluster_context& context) {
+                context.idle.drop_if(
+                    [node](const server_link& link) { return link.node() == node; });
+                pool_.drop_node(node);
+            });
+        }
+        pause.expires_after(period);
+        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(wait_result)) co_return;
+    }
 }
 
 /// Warns if the pools can exceed the server's connection limit, once for each value of that limit.

@@ -2,6 +2,7 @@
 
 #include "core/cluster/cluster_operations.hpp"
 #include "core/cluster/full_pool_log.hpp"
+#include "core/cluster/stopping_primary.hpp"
 #include "core/cluster/switchover_sessions.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "core/session/worker/cluster_context.hpp"
@@ -151,6 +152,7 @@ private:
 
     runtime::awaitable<std::optional<census>> collect_from_workers(census_scope scope);
     runtime::awaitable<> log_full_pool(pool_load full);
+    runtime::awaitable<> watch_stopping_primary();
     runtime::awaitable<ha::outcome> drain(int node);
     ha::outcome refuses_removal(const std::vector<int>& nodes) const;
     runtime::awaitable<> detach_for_all(int node);  // on all watchdog nodes
@@ -194,6 +196,8 @@ private:
     std::uint64_t view_count_ = 0;  // numbers the views that the watchdog has restricted
     paused_databases paused_;
     full_pool_log full_pools_;
+    stopping_primary stopping_;
+    bool is_watching_stop_ = false;
     std::vector<cluster_context*> contexts_;     // by worker
     notification_hub* notifications_ = nullptr;  // owned by the first context
     /// The progress of moving the LISTEN connections to the new primary in a switchover.

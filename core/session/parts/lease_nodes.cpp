@@ -34,7 +34,10 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
     waits_for_view = true;
     while (!client_.is_over() && !client_.wants_cancel && !client_.is_timed_out()) {
         const auto node = cluster_->view->primary;
-        is_found = node >= 0 && !avoids(node) && !rejects_connections(node);
+        // A primary that is shutting down still serves on the connections that it has.
+        is_found = node >= 0 && !avoids(node) &&
+                   (!rejects_connections(node) ||
+                    (client_.is_logged_in && cluster_->links.has_parked(*client_.pool, node)));
         is_found = is_found || (stop_condition && stop_condition());
         if (is_found || cluster_->loop.now() >= until) break;
         if (until != clock::time_point::max() && cluster_->loop.now() >= outage_wait_end()) break;

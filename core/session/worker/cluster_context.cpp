@@ -71,7 +71,7 @@ void cluster_context::publish(settings_ptr new_settings)
     idle.release_unreserved();
 }
 
-void cluster_context::publish(ha::cluster_view_ptr new_view)
+void cluster_context::publish(ha::cluster_view_ptr new_view, int spared_node)
 {
     const auto capacity = [](const ha::node_view& node) {
         return std::tuple{node.is_valid(), node.is_closed, node.weight_normalized};
@@ -87,9 +87,10 @@ void cluster_context::publish(ha::cluster_view_ptr new_view)
         roles = {};
     }
     view = std::move(new_view);
-    idle.drop_if([this](const server_link& link) {
+    idle.drop_if([this, spared_node](const server_link& link) {
         const auto node = static_cast<std::size_t>(link.node());
-        return !view->is_current(link.node(), link.node_generation) || view->nodes[node].is_closed;
+        return !view->is_current(link.node(), link.node_generation) ||
+               (view->nodes[node].is_closed && link.node() != spared_node);
     });
     if (view->primary >= 0) idle.release_misplaced(view->primary);
     catalog_->on_view_changed();

@@ -112,7 +112,8 @@ public:
 
     void publish(settings_ptr new_settings);
     void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }
-    void publish(ha::cluster_view_ptr new_view);
+    /// Closes the idle connections to the nodes that reject logins, except `spared_node`.
+    void publish(ha::cluster_view_ptr new_view, int spared_node = -1);
     void publish(paused_databases now_paused);
     /// Returns true if a node is known to show all commits that precede a logical timestamp
     /// (`ticket`).

@@ -7,6 +7,7 @@ import contextlib
 import os
 import shutil
 import signal
+import time
 
 import harness
 import wire
@@ -141,6 +142,26 @@ def test_the_shared_listener_does_not_block_a_smart_shutdown():
             again.query("LISTEN jobs")
             cluster.primary.run("NOTIFY jobs")
             assert b"jobs" in again.read().body
+
+
+def test_writes_go_on_while_a_session_holds_up_a_smart_shutdown():
+    for mode, holding in (("transaction", "SELECT pg_advisory_lock(1)"), ("transaction", "BEGIN READ WRITE"),
+                          ("session", "LISTEN jobs")):
+        with new_cluster() as cluster, Gate(cluster, pool_mode=mode, failover_hold_timeout=5) as gate:
+            def write() -> None:
+                with gate.wire(user="writer") as client:
+                    assert client.query("INSERT INTO t VALUES (1)").tags == ["INSERT 0 1"], (mode, holding)
+
+            with gate.wire() as holder:
+                assert not holder.query(holding).error
+                write()
+                cluster.primary.process.send_signal(signal.SIGTERM)
+                gate.log.wait_for("It gets new sessions when it accepts connections again", alive=gate.process)
+                for _ in range(10):
+                    write()
+                    time.sleep(0.1)
+                assert holder.query("SELECT 1").one == "1"
+            harness.wait_for_end(cluster.primary.process)
 
 
 def test_idle_clients_do_not_block_the_smart_shutdown_of_a_standby():
