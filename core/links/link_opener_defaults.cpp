@@ -88,6 +88,7 @@ void link_opener::note_settings()
     if (!query.is_answered()) return;
     const bool is_primary = link_.node() == home_.view->primary;
     home_.links.note_result_settings(link_, query.result_settings(), is_primary);
+    link_.keepalive = query.keepalive();
     link_.defaults_to_read_committed = query.isolation() == "read committed";
     if (link_.defaults_to_read_committed && !is_primary && home_.view->primary >= 0)
         link_.isolation = link_isolation::read_committed;

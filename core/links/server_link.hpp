@@ -182,6 +182,7 @@ public:
         ++sharer_count;
     }
     clock::time_point last_request_at{};  ///< Of a client, or the last keepalive.
+    keepalive_interval keepalive;         ///< For the idle timeouts that it had at login.
     clock::time_point returned_at{};      ///< When it was parked.
     /// As the server has reported it last.
     std::string application_name;

@@ -130,8 +130,10 @@ task<bool> serve_request(session_state& session, unit request)
     if (result.is_pending() && ends_for_new_primary(session, route.node))
         result.take(request_outcome::session_ended);
     if (result.is_pending()) {
-        if (result.was_in_transaction && route.choice.target == routing::target::balanced)
+        if (result.was_in_transaction && route.choice.target == routing::target::balanced) {
             avoid_congested_standby(session, route);
+            if (route.node != session.lease.main_node()) suspend_short_timeout(session);
+        }
         work.way.reason = route.choice.reason;
         const bool defers =
             may_defer_begin(client, session.transaction) && is_deferrable_begin(session, request);

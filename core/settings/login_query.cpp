@@ -26,7 +26,9 @@ constexpr std::string_view result_settings_sql =
     " current_setting('TimeZone'), current_setting('DateStyle'), current_setting('IntervalStyle'),"
     " current_setting('extra_float_digits'), current_setting('bytea_output'),"
     " current_setting('lc_monetary'), current_setting('lc_numeric'), current_setting('lc_time'),"
-    " current_setting('default_text_search_config'))";
+    " current_setting('default_text_search_config'))"
+    " UNION ALL SELECT 'idle', current_setting('idle_in_transaction_session_timeout'),"
+    " concat(current_setting('idle_session_timeout', true))";
 
 /// Lists the defaults of the role and the database, in ascending precedence. The statements after
 /// the row "role" may fail.
@@ -106,6 +108,9 @@ bool login_query::take_row(std::span<const std::byte> body)
         isolation_ = first;
         result_settings_ = std::hash<std::string_view>{}(second);
         is_answered_ = !lists_values_;
+    } else if (kind == "idle") {
+        keepalive_.note_timeout(first);
+        keepalive_.note_timeout(second);
     } else if (kind == "default") {
         const auto text = routing::from_hex(first);
         const auto sign = text.find('=');

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/settings/keepalive_interval.hpp"
 #include "core/settings/login_defaults.hpp"
 
 #include <cstddef>
@@ -41,6 +42,8 @@ public:
     const std::string& isolation() const { return isolation_; }
     /// Returns a hash of the built-in settings that results depend on.
     std::uint64_t result_settings() const { return result_settings_; }
+    /// Returns the interval that suits the connection's idle timeouts.
+    keepalive_interval keepalive() const { return keepalive_; }
 
 private:
     std::string version_sql(std::string_view user_expression) const;
@@ -52,6 +55,7 @@ private:
     login_defaults answer_;
     std::string isolation_;
     std::uint64_t result_settings_ = 0;
+    keepalive_interval keepalive_;
 };
 
 }  // namespace pgtorii::core

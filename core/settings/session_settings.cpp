@@ -69,6 +69,8 @@ void session_settings::note_change(setting_change kind, const std::string& name,
 {
     // Servers report it, and it is brought by what they report.
     if (name == "application_name") return;
+    if (text && (name == "idle_session_timeout" || name == "idle_in_transaction_session_timeout"))
+        keepalive_.note_timeout(*text);
     // transaction_read_only and its like are over with the transaction, too.
     const bool is_local = kind == setting_change::set_local ||
                           (kind == setting_change::set && routing::is_transaction_setting(name));

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/settings/keepalive_interval.hpp"
 #include "core/settings/settings_check.hpp"
 #include "routing/catalog/catalog_namespace.hpp"
 #include "routing/sql/statement_facts.hpp"
@@ -54,6 +55,8 @@ public:
     bool transaction_changes_parsing() const;
     /// Returns true if the record will hold this SET, and the others of its statement.
     bool can_record(std::string_view sql) const;
+    /// Returns the interval that suits all idle timeouts that the session has ever set.
+    keepalive_interval keepalive() const { return keepalive_; }
     bool has_savepoint() const { return has_savepoint_; }
     bool is_certain() const { return is_certain_ && !is_overfull_; }
     bool is_certain_after_rollback() const { return is_certain_; }
@@ -206,6 +209,7 @@ private:
     bool has_savepoint_ = false;
     bool is_in_order_ = true;  // as of link_settings_version_
     bool text_settings_are_known_ = true;
+    keepalive_interval keepalive_;
 };
 
 }  // namespace pgtorii::core

@@ -3,6 +3,7 @@
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/parts/internal_messages.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -10,11 +11,16 @@ namespace pgtorii::core {
 
 namespace {
 
-constexpr std::chrono::milliseconds keepalive_interval{200};
-
-bool needs_keepalive(const session_home& home, const server_link& link)
+std::chrono::milliseconds interval_for(const session_record& record, const server_link* primary)
 {
-    return home.loop.now() - link.last_request_at >= keepalive_interval;
+    const auto own = record.settings.keepalive().length();
+    return primary ? std::min(own, primary->keepalive.length()) : own;
+}
+
+bool needs_keepalive(const session_home& home, const session_record& record,
+                     const server_link& link)
+{
+    return home.loop.now() - link.last_request_at >= interval_for(record, &link);
 }
 
 /// Returns null unless the primary has begun the transaction and can take a message.
@@ -28,6 +34,14 @@ server_link* waiting_primary(connection_access session)
                : nullptr;
 }
 
+void stop_timeout(connection_access session)
+{
+    auto* const primary = waiting_primary(session);
+    if (!primary || std::exchange(session.work().is_timeout_suspended, true)) return;
+    session.home().replies.flush();
+    send_buffered(session.home(), *primary);
+}
+
 }  // namespace
 
 void suspend_idle_timeout(connection_access session)
@@ -38,18 +52,21 @@ void suspend_idle_timeout(connection_access session)
         begin_during_read(session);
     } else if (!work.deferral_limit) {
         home.loop.arm(work.deferral_limit.emplace(session.client().events, event_deferred),
-                      keepalive_interval);
+                      interval_for(session.record(), session.lease().main_connection()));
     }
-    if (work.deferral_limit && !work.deferral_limit->has_passed()) return;
-    auto* const primary = waiting_primary(session);
-    if (!primary || std::exchange(work.is_timeout_suspended, true)) return;
-    home.replies.flush();
-    send_buffered(home, *primary);
+    if (!work.deferral_limit || work.deferral_limit->has_passed()) stop_timeout(session);
 }
 
-void suspend_session_timeout(session_home& home, server_link& primary)
+void suspend_short_timeout(connection_access session)
 {
-    if (!needs_keepalive(home, primary)) return;
+    if (interval_for(session.record(), session.lease().main_connection()).count() == 0 &&
+        !session.transaction().is_in_request())
+        stop_timeout(session);
+}
+
+void suspend_session_timeout(session_home& home, const session_record& record, server_link& primary)
+{
+    if (!needs_keepalive(home, record, primary)) return;
     home.replies.flush();
     send_buffered(home, primary);
 }
@@ -61,7 +78,7 @@ void restart_idle_timeout(connection_access session)
     auto& home = session.home();
     auto* const primary = session.lease().main_connection();
     const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);
-    if (!primary || (!was_suspended && !needs_keepalive(home, *primary))) return;
+    if (!primary || (!was_suspended && !needs_keepalive(home, session.record(), *primary))) return;
     const bool is_idle = session.transaction().status() == 'I' && primary->is_at_rest();
     if (!is_idle && !waiting_primary(session)) return;
     primary->last_request_at = home.loop.now();

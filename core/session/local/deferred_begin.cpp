@@ -129,7 +129,7 @@ bool defer_begin(reply_access session, server_link& link, const unit& request)
         return false;
     const auto statement = sole_statement_of(session.client().unread(), session.work(), request);
     session.transaction().forget_ended_reads();
-    suspend_session_timeout(session.home(), link);
+    suspend_session_timeout(session.home(), session.record(), link);
     answer_transaction_control(session, link, request, *statement, tag_of_begin(*statement));
     session.transaction().defer();
     return true;

@@ -246,6 +246,39 @@ def test_a_busy_client_outlasts_idle_session_timeout(cluster):
         "cache hits with a lock": (("SELECT pg_advisory_lock(1)",), ("SELECT v FROM t",))})
 
 
+def test_short_idle_timeouts_spare_a_client_that_waits_for_a_standby(cluster):
+    """Each timeout is shorter than the longest interval between keepalives, and the client never pauses."""
+    standby = cluster.servers[1]
+
+    def keeps_its_connection(stage: Stage, options: str, start: tuple[str, ...]) -> bool:
+        client = stage.client(user="member", options=options)
+        read = "SELECT current_setting('port')"
+        expect(client, read, str(standby.port))
+        mark = cluster.primary.log.mark()
+        answers = [ask(client, each) for each in ("BEGIN", read, "COMMIT") * 4 + start]
+        standby.freeze()
+        try:
+            client.send(wire.query(read))
+            time.sleep(0.7)
+        finally:
+            standby.thaw()
+        answers.append(client.answer())
+        client.close()
+        return (not any(each.error for each in answers) and answers[-1].one == str(standby.port)
+                and "terminating connection due to idle" not in cluster.primary.log.since(mark))
+
+    def run_case(stage: Stage, *arguments) -> None:
+        # On a busy machine, the client may pause after all.
+        assert any(keeps_its_connection(stage, *arguments) for _ in range(3))
+
+    in_transaction = "idle_in_transaction_session_timeout"
+    variants = {"SET LOCAL": ("", ("BEGIN READ WRITE", f"SET LOCAL {in_transaction} = '190ms'")),
+                "at login": (f"-c {in_transaction}=190", ("BEGIN READ WRITE",))}
+    if cluster.major >= 14:
+        variants["deferred"] = ("", ("SET idle_session_timeout = 190", "BEGIN"))
+    play(cluster, run_case, UNCACHED, variants)
+
+
 def test_no_statement_runs_if_its_begin_fails(cluster):
     class CorruptingRelay(Relay):
         def altered(self, data: bytes) -> bytes:
