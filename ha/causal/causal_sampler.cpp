@@ -34,8 +34,9 @@ void causal_sampler::on_view(const cluster_view& view)
     for (const auto& seen : view.nodes) {
         auto& node = nodes_[static_cast<std::size_t>(seen.id)];
         const bool is_primary = seen.id == view.primary;
-        // Cluster-wide reads never leave a connection idle, and a smart shutdown waits for it.
-        const bool is_valid = seen.is_valid() && !(is_cluster_wide_ && seen.is_closed);
+        // A smart shutdown waits for the connection. Cluster-wide reads never leave it idle.
+        const bool is_valid =
+            seen.is_valid() && !seen.rejects_logins && !(is_cluster_wide_ && seen.is_closed);
         const bool is_same = node.is_valid == is_valid && node.is_primary == is_primary &&
                              node.addresses == seen.addresses &&
                              node.server_generation == seen.generation_min;

@@ -4,6 +4,7 @@ Such an error describes the state of the server, and is not the client's fault.
 """
 
 import contextlib
+import functools
 import os
 import shutil
 import signal
@@ -127,6 +128,22 @@ def test_idle_server_connections_do_not_block_a_smart_shutdown():
                 assert gate.one(PORT_QUERY, options=f"-c work_mem={number + 1}MB") == cluster.primary.port
             cluster.primary.process.send_signal(signal.SIGTERM)
             harness.wait_for_end(cluster.primary.process)
+
+
+def test_causal_reads_do_not_block_a_smart_shutdown():
+    with new_cluster() as cluster, Gate(cluster, pool_mode="transaction", causal_reads="global") as gate, \
+            gate.wire() as client:
+        def has_stopped(server: harness.Server, sql: str) -> bool:
+            assert not client.query(sql).error
+            return server.process.poll() is not None
+
+        is_sampler = "query LIKE '%lsn%' AND state = 'idle' AND application_name = ''"
+        harness.wait_until(lambda: not has_stopped(cluster.primary, "INSERT INTO t VALUES (1)")
+                           and all(each.count_backends(is_sampler) for each in cluster.servers), "all are sampled")
+        for server, sql in ((cluster.standbys[0], "INSERT INTO t VALUES (1)"), (cluster.primary, "SHOW POOL_VERSION")):
+            server.process.send_signal(signal.SIGTERM)
+            # An unused connection would be closed after half a minute in any case.
+            harness.wait_until(functools.partial(has_stopped, server, sql), f"{server.name} stops", seconds=20)
 
 
 def test_the_shared_listener_does_not_block_a_smart_shutdown():
