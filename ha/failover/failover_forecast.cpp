@@ -39,7 +39,7 @@ void settle(server_facts& standby, std::uint64_t position, const failover_config
 
 }  // namespace
 
-failover_forecast forecast_failover(const cluster_record& record, cluster_evidence observed,
+failover_forecast forecast_failover(cluster_record record, cluster_evidence observed,
                                     const failover_config& config)
 {
     const auto server = [&observed](int id) -> auto& {
@@ -47,11 +47,17 @@ failover_forecast forecast_failover(const cluster_record& record, cluster_eviden
     };
     auto& primary = server(record.primary);
     const auto end = known_end_of_wal(record, observed);
+    std::optional<std::uint64_t> confirmable;
     for (auto& each : observed.servers) {
         if (!is_current_standby(record, each)) continue;
         const auto lag = receive_lag(primary.facts, standby_name_of(record, each));
+        const bool confirms =
+            each.facts.is_receiving && record.node(each.id()).sync != sync_role::none;
         settle(each.facts, end - std::min(end, lag), config);
+        if (confirms) confirmable = std::max(each.facts.received_lsn, confirmable.value_or(0));
     }
+    // The last confirmation may be newer than the probe of the standby that has sent it.
+    if (confirmable) record.sync.confirmed_lsn = std::min(record.sync.confirmed_lsn, *confirmable);
     primary.answers = false;
     primary.is_absent = primary.is_lost = primary.has_failed = true;
 

@@ -15,7 +15,7 @@ struct failover_forecast {
 
 /// Makes the decisions of a failover as if the recorded primary had just failed. Requires that
 /// server in `observed`.
-failover_forecast forecast_failover(const cluster_record& record, cluster_evidence observed,
+failover_forecast forecast_failover(cluster_record record, cluster_evidence observed,
                                     const failover_config& config);
 
 }  // namespace pgtorii::ha
