@@ -99,6 +99,13 @@ std::vector<problem> find_watchdog_problems(const ha::watchdog_report& report)
     if (report.leader < 0)
         found.push_back(missing_quorum(report.votes_needed, report.why_leaderless));
     append(found, find_virtual_ip_problem(report));
+    if (report.lacks_carrier && report.leader != report.self)
+        found.push_back({.code = "watchdog_node_ineligible",
+                         .subject = "carrier",
+                         .message = "as the leader, this node could not serve the virtual IP",
+                         .detail = "The interface for that address has no carrier.",
+                         .hint = "Check the cable and the switch port of this host.",
+                         .grace = ha::outage::grace});
     for (const auto& each : report.members) append(found, find_watchdog_node_problem(each));
     return found;
 }

@@ -6,12 +6,29 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <net/if.h>
 #include <utility>
 
 namespace pgtorii::ha {
 namespace {
 
 using runtime::awaitable;
+
+/// Returns the interface that has the virtual IP or would get it, or zero if that is unknown.
+unsigned find_device(const address_config& config)
+{
+    if (config.binding) return ::if_nametoindex(config.binding->device.c_str());
+    const auto held = list_addresses();
+    if (!held) return 0;
+    unsigned neighbor = 0;
+    for (const auto& each : *held) {
+        if (each.address == *config.address) return each.device_index;
+        const auto network =
+            config::ip_network::of_prefix(each.address, static_cast<unsigned>(each.prefix_bits));
+        if (network && network->contains(*config.address)) neighbor = each.device_index;
+    }
+    return neighbor;
+}
 using runtime::tuple_token;
 
 address_result result_from(error_code failure)
@@ -96,12 +113,8 @@ awaitable<void> virtual_address::watch_carrier()
 {
     runtime::timer pause{home_};
     for (unsigned device_index = 0;;) {
-        if (plan_.is_escalated()) {
-            if (const auto held = list_addresses()) {
-                const auto ours =
-                    std::ranges::find(*held, *config_.address, &assigned_address::address);
-                if (ours != held->end()) device_index = ours->device_index;
-            }
+        if (plan_.is_escalated() || device_index == 0) {
+            if (const auto found = find_device(config_); found != 0) device_index = found;
         }
         if (device_index != 0) device_without_carrier_ = device_without_carrier(device_index);
         pause.expires_after(std::chrono::seconds{1});

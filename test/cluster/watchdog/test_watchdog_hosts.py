@@ -250,6 +250,9 @@ def test_the_virtual_ip_leaves_an_interface_without_a_carrier():
         with HostedTrio(lan, cluster, delegate_ip=address, if_up_cmd="/sbin/ip addr add $_IP_$/24 dev eth1",
                         if_down_cmd="/sbin/ip addr del $_IP_$/24 dev eth1") as trio:
             first = harness.wait_until(holder, "a node has the address")
+            follower = next(each for each in trio.gates if each is not first)
+            set_cable(follower, "down")
+            harness.wait_until(lambda: "could not serve the virtual IP" in status(follower).stdout, "a follower warns")
             for each in trio.gates:
                 set_cable(each, "down")
             harness.wait_until(lambda: all("interface eth1 has no carrier" in each.log.since() or each is holder()
