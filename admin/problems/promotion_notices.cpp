@@ -92,6 +92,7 @@ std::vector<std::string> list_differences(const configuration& conf, const serve
     for (const auto name : names) {
         const auto is_prefix = [name](std::string_view each) { return name.starts_with(each); };
         if (value_of(standby, name) != value_of(primary, name) &&
+            !standby.login_defaults.contains(name) && !primary.login_defaults.contains(name) &&
             !is_muted(conf, "parameters_differ", name) &&
             std::ranges::none_of(uncompared_prefixes, is_prefix))
             differences.push_back(fmt::format("{} is {}, but {} on the primary", name,

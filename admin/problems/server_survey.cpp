@@ -12,10 +12,12 @@ namespace pgtorii::admin::problems {
 namespace {
 
 // Names and operators are qualified, because the search_path of the database is not ours. An
-// archive_command is shown as "(disabled)" while archive_mode is off.
+// archive_command is shown as "(disabled)" while archive_mode is off. An asterisk marks a default
+// of the role or the database.
 constexpr const char* changed_settings_query =
     "SELECT pg_catalog.current_setting('is_superuser'),"
-    " pg_catalog.string_agg(pg_catalog.concat(name, '=', CASE WHEN vartype OPERATOR(pg_catalog.=)"
+    " pg_catalog.string_agg(pg_catalog.concat(CASE WHEN source OPERATOR(pg_catalog.~)"
+    " '^(global|database|user)' THEN '*' END, name, '=', CASE WHEN vartype OPERATOR(pg_catalog.=)"
     " 'string' AND name OPERATOR(pg_catalog.~) 'command|conninfo|passw|passphrase|secret|token|key'"
     " THEN '{}' ELSE pg_catalog.translate(pg_catalog.left(pg_catalog.current_setting(name), 200),"
     " E'\\n', ' ') END), E'\\n'), pg_catalog.bool_or(name OPERATOR(pg_catalog.=) 'primary_conninfo'"
@@ -54,8 +56,12 @@ runtime::awaitable<server_survey> survey_server(ha::sql_connection& server)
     for (const auto name : config::split_list(server.row()[4], ','))
         found.synchronized_slots.emplace_back(name);
     for (std::string_view rest = server.row()[1]; !rest.empty();) {
-        const auto line = rest.substr(0, rest.find('\n'));
+        auto line = rest.substr(0, rest.find('\n'));
         rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+        if (line.starts_with('*')) {
+            line.remove_prefix(1);
+            found.login_defaults.emplace(line.substr(0, line.find('=')));
+        }
         if (const auto equals = line.find('='); equals != std::string_view::npos)
             found.settings.emplace(line.substr(0, equals), line.substr(equals + 1));
     }

@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +27,8 @@ struct server_survey {
     bool is_known = false;
     /// The parameters that differ from their built-in defaults.
     std::map<std::string, std::string, std::less<>> settings{};
+    /// Those of them that ALTER ROLE or ALTER DATABASE has set, which hides the server's value.
+    std::set<std::string, std::less<>> login_defaults{};
     /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.
     std::string client_hba_hash{};
     bool has_fixed_conninfo = false;  ///< primary_conninfo is set on the command line.

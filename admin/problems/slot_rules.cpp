@@ -41,7 +41,8 @@ std::string synchronization_remedy(const server_survey& standby)
     if (!standby.settings.contains("primary_slot_name"))
         steps.emplace_back("Create a physical slot on the primary, and set primary_slot_name");
     if (steps.empty())
-        return "Its primary_conninfo needs a dbname. Its server log names any other cause.";
+        return "See its server log. It needs a dbname in primary_conninfo, and copies a slot only "
+               "after the consumer has advanced it.";
     return fmt::format("{} on this node.", fmt::join(steps, " on this node. "));
 }
 

@@ -76,6 +76,16 @@ def test_a_standby_that_receives_too_slowly_is_no_candidate():
         wait_until_gone(gate, "problems", "no_failover_candidate")
 
 
+def test_defaults_of_a_role_are_no_difference_between_servers():
+    with harness.Cluster(1) as cluster:
+        cluster.primary.set("random_page_cost", "1.5")
+        with Gate(cluster, **CHECKS) as gate:
+            wait_for(gate, "notices", "parameters_differ", "random_page_cost")
+            cluster.run("ALTER ROLE ALL SET work_mem = '77MB'")
+            cluster.primary.set("random_page_cost", "2.5")
+            assert "work_mem" not in wait_for(gate, "notices", "parameters_differ", "2.5")["detail"]
+
+
 def test_replay_that_pauses_for_a_lower_setting_is_not_to_be_resumed():
     with harness.Cluster(1) as cluster:
         if cluster.major < 14:
