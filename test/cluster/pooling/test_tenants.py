@@ -119,22 +119,23 @@ def seeds(share: int = 1) -> range:
 class ProxyUnderTest:
     """The pgtorii under test. It is restarted after a difference, which may have left state on its connections."""
 
-    def __init__(self, gate: Gate, configuration: Configuration, oracle: Player):
+    def __init__(self, gate: Gate, configuration: Configuration, oracle: Player, player_type: type[Player] = Player):
         self._gate = gate
+        self._player_type = player_type
         self._configuration = configuration
         self._oracle = oracle
         self._connect()
 
     def _connect(self) -> None:
         self._events = Events(self._gate)
-        self._player = Player(self._gate.port, events=self._events)
+        self.player = self._player_type(self._gate.port, events=self._events)
 
     def close(self) -> None:
-        self._player.close()
+        self.player.close()
         self._events.close()
 
     def try_script(self, script: list[Step], counts: collections.Counter | None = None) -> Difference | None:
-        found = compare(script, self._oracle, self._player, self._configuration.deviations(), counts)
+        found = compare(script, self._oracle, self.player, self._configuration.deviations(), counts)
         if found:
             self.close()
             self._gate.stop()
