@@ -57,8 +57,8 @@ client_acceptor::client_acceptor(session_home& here, const std::vector<session_h
         runtime::descriptor own{::fcntl(each.fd(), F_DUPFD_CLOEXEC, 0)};
         defer_accept(own.get());
         const auto failure = own.is_open()
-                                 ? sockets_.emplace_back().watch(here.loop.source(), std::move(own),
-                                                                 events_, event_arrival, 0)
+                                 ? sockets_.emplace_back().watch(here.loop, std::move(own), events_,
+                                                                 event_arrival, 0)
                                  : runtime::last_error();
         if (failure) throw std::system_error(failure.value(), std::generic_category(), each.name());
     }
@@ -74,7 +74,7 @@ runtime::task<> client_acceptor::accept_clients()
 
 void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
 {
-    for (int count = 0; listener.is_readable; ++count) {
+    for (int count = 0; listener.is_readable(); ++count) {
         if (count == accept_count_max) {
             events_.yield(event_arrival);
             return;
@@ -83,8 +83,7 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
         // will end or be closed soon.
         const bool is_full = !has_capacity();
         if (is_full && !home_.services.pressure.is_empty()) {
-            listener.is_readable = runtime::has_input(listener.fd());
-            if (!listener.is_readable) return;
+            if (!runtime::has_input(listener.fd())) return listener.note_empty();
             home_.services.pressure.note_backlog(home_.loop.now());
             home_.loop.arm(pause_, backlog_pause);
             return;
@@ -99,7 +98,7 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
         } else if (*next) {
             hand_over(std::move(**next));
         } else {
-            listener.is_readable = false;
+            listener.note_empty();
         }
     }
 }

@@ -3,8 +3,8 @@
 #include "core/accepting.hpp"
 #include "core/runtime/loop/deadlines.hpp"
 #include "core/runtime/loop/event_set.hpp"
-#include "core/runtime/loop/readiness.hpp"
 #include "core/runtime/loop/task.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
 #include "core/session/worker/session_home.hpp"
 
 #include <list>

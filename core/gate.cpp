@@ -123,8 +123,8 @@ gate::gate(configuration first, cluster_status& status, ha::shared_watchdog_repo
       analyses_(static_cast<std::size_t>(services_.worker_count), analysis_count_max)
 {
     open_listeners();  // may throw, so it comes before anything that starts a task
-    // Each worker has an epoll set and an eventfd.
-    const auto of_workers = static_cast<std::size_t>(services_.worker_count) * 2;
+    // Each worker has an epoll set, an eventfd and a timerfd.
+    const auto of_workers = static_cast<std::size_t>(services_.worker_count) * 3;
     services_.descriptor_count_max -= std::min(of_workers, services_.descriptor_count_max / 2);
     if (first.watchdog) join_watchdog(*first.watchdog);
     cluster_ = std::make_unique<core::cluster>(

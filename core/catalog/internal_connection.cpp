@@ -66,7 +66,7 @@ task<bool> internal_connection::wait()
 
 task<internal_connection::outcome> internal_connection::log_in()
 {
-    const server_dial::listener dial_events{home_.loop.source(), events_, event_in, event_out};
+    const server_dial::listener dial_events{home_.loop, events_, event_in, event_out};
     link_opener opener{home_, *link_, dial_events, event_in, pool_->key, pool_->user, false};
     while (opener.go_on() != link_opener::step::over) {
         if (!co_await wait()) co_return no_server("The server did not answer.");
@@ -92,7 +92,7 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
     outcome failure = error{error::kind::busy, "A connection limit is reached."};
     if (slot_ == link_pool::look_up_turn::none) co_return failure;
     if (!must_be_new) link_ = links.take(*pool_, node);
-    if (link_ && !link_->transport.resume(home_.loop.source(), events_, event_in, event_out))
+    if (link_ && !link_->transport.resume(home_.loop, events_, event_in, event_out))
         co_return std::nullopt;
     link_.reset();
     link_ = links.make(pool_, node);

@@ -50,7 +50,7 @@ runtime::task<> cancel_sender::run()
 
 runtime::task<> cancel_sender::send()
 {
-    const server_dial::listener told{home_.source(), events_, event_io, event_io};
+    const server_dial::listener told{home_, events_, event_io, event_io};
     server_dial dial{server_, told, std::move(place_)};
     for (auto reached = dial.go_on(); reached != server_dial::state::connected;
          reached = dial.go_on()) {

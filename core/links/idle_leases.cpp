@@ -139,7 +139,9 @@ idle_leases::link_ptr idle_leases::take(lease_list::iterator which)
     auto& count = counts_[index_of_budget(budget_of(*which->link))];
     auto link = remove(which);
     // A link that has something to say (a FATAL, the end) is of no use to anybody.
-    if (link->transport.is_readable() || link->transport.has_hung_up() || owner_.is_outdated(*link))
+    // An edge can be spurious, however.
+    if ((link->transport.is_readable() && !link->transport.is_silent()) ||
+        owner_.is_outdated(*link))
         link.reset();
     --count;
     return link;

@@ -83,7 +83,7 @@ void server_dial::begin_next()
     auto socket = connecting_socket(address, is_connected);
     if (!socket.is_open()) return fail(runtime::last_error());
     const auto failure =
-        to_.open(told_.source, std::move(socket), told_.events, told_.in_bit, told_.out_bit);
+        to_.open(told_.home, std::move(socket), told_.events, told_.in_bit, told_.out_bit);
     if (failure) return fail(failure);
     if (!is_connected) to_.want_connected();
     stage_ = stage::connecting;

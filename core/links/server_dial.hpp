@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/event_set.hpp"
-#include "core/runtime/loop/readiness.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
 #include "core/runtime/net/transport.hpp"
 #include "core/runtime/tls/tls_context.hpp"
 #include "ha/view/cluster_view.hpp"
@@ -31,7 +31,7 @@ class server_dial {
 public:
     /// Who is told when the socket is ready.
     struct listener {
-        runtime::readiness& source;
+        runtime::worker& home;
         runtime::event_set& events;
         std::uint32_t in_bit;
         std::uint32_t out_bit;

@@ -154,8 +154,7 @@ task<bool> listening_connection::log_in(const pool& as)
     own->database = as.database;
     own->credential = as.credential;
     link_ = home_.links.make(own, node_);
-    const server_dial::listener dial_events{home_.loop.source(), events_, listening_event,
-                                            listening_event};
+    const server_dial::listener dial_events{home_.loop, events_, listening_event, listening_event};
     link_opener opener{
         home_,     *link_, dial_events, listening_event, listening_startup_message(as),
         own->user, false};

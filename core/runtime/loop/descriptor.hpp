@@ -11,7 +11,7 @@ namespace pgtorii::runtime {
 /// Returns errno as an error_code: call it first behind the call that has failed.
 error_code last_error();
 
-/// Owns one file descriptor. Closing is all that it does: what watches it is `readiness`.
+/// Owns one file descriptor. Closing is all that it does: see also watched_descriptor.
 class descriptor {
 public:
     descriptor() = default;

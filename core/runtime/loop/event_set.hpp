@@ -15,8 +15,8 @@ class event_set;
 using event_hook =
     boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
 
-/// The event sets that have something to tell: drained by the worker after each batch of readiness
-/// events, so that a coroutine is never resumed from inside another one's call, and several events
+/// The event sets that have something to tell: drained by the worker at the end of each turn,
+/// so that a coroutine is never resumed from inside another one's call, and several events
 /// of one session cost one resumption.
 using ready_list = boost::intrusive::list<event_set, boost::intrusive::constant_time_size<false>>;
 
@@ -39,17 +39,20 @@ public:
 
     std::uint32_t pending() const { return pending_; }
 
-    /// Makes the next wait end in the worker's next turn, after others have had theirs: for work
-    /// that has no end of its own.
+    /// Makes the next wait end in a later turn of the worker, after others have had theirs: for
+    /// work that has no end of its own.
     void yield(std::uint32_t bits)
     {
         pending_ |= bits;
         is_yielding_ = true;
     }
 
+    /// For the worker: returns true, once, if the waiter is ready only because it has yielded.
+    bool end_yield() { return std::exchange(has_yielded_, false); }
     /// For the worker: resumes the waiter, if there is one.
     void resume()
     {
+        has_yielded_ = false;
         if (waiter_) std::exchange(waiter_, {}).resume();
     }
 
@@ -58,7 +61,8 @@ public:
     {
         always_assert(!waiter_);
         waiter_ = waiter;
-        if (std::exchange(is_yielding_, false) && !is_linked()) ready_.push_back(*this);
+        has_yielded_ = std::exchange(is_yielding_, false);
+        if (has_yielded_ && !is_linked()) ready_.push_back(*this);
     }
     std::uint32_t await_resume() noexcept { return std::exchange(pending_, 0U); }
 
@@ -67,6 +71,7 @@ private:
     std::coroutine_handle<> waiter_{};
     std::uint32_t pending_ = 0;
     bool is_yielding_ = false;
+    bool has_yielded_ = false;
 };
 
 }  // namespace pgtorii::runtime

@@ -1,85 +1,95 @@
 #include "core/runtime/loop/worker.hpp"
 
-#include "core/base/always_assert.hpp"
+#include <boost/asio/executor_work_guard.hpp>
 
-#include <cerrno>
-#include <sys/eventfd.h>
-#include <system_error>
-#include <unistd.h>
+#include <algorithm>
 
 namespace pgtorii::runtime {
 
-worker::worker(int index) : index_(index), wake_events_(ready_), scratch_(scratch_bytes)
+worker::worker(int index, wait_method method)
+    : index_(index),
+      method_(method),
+      scratch_(scratch_bytes)
 {
-    descriptor wake{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
-    if (!wake.is_open()) throw std::system_error(errno, std::generic_category(), "eventfd");
-    wake_fd_ = wake.get();
-    // Nobody waits for the event set: the edge ends epoll_wait, and the loop looks at has_posts_.
-    const auto failure = wake_watch_.watch(readiness_, std::move(wake), wake_events_, 1, 0);
-    if (failure) throw std::system_error(failure.value(), std::generic_category(), "epoll_ctl");
 }
 
-void worker::wake()
+void worker::run()
 {
-    if (has_posts_.exchange(true)) return;  // a wake-up is under way already
-    const std::uint64_t one = 1;
-    const auto written = ::write(wake_fd_, &one, sizeof one);
-    always_assert(written == sizeof one || errno == EAGAIN);
+    follows_clock_ = true;
+    const auto keep_running = boost::asio::make_work_guard(context_);
+    post([] {});  // for what was raised or armed beforehand
+    context_.run();
 }
 
 void worker::stop()
 {
-    is_stopping_ = true;
-    wake();
+    post([this] { context_.stop(); });
 }
 
-int worker::timeout_of_next_wait() const
+void worker::poll()
 {
-    const auto next = deadlines_.next();
-    if (!next) return -1;
-    const auto left = std::chrono::ceil<std::chrono::milliseconds>(*next - now_).count();
-    return static_cast<int>(std::clamp<std::int64_t>(left, 0, 60'000));
+    finish_turn();
+    do {
+        context_.restart();
+        context_.poll();
+        take_turn([this] { hang_ups_.run(now_); });
+        context_.restart();
+    } while (context_.poll() > 0);
 }
 
-void worker::drain_ready()
+/// A post costs an epoll_wait, so only coroutines that yield, or that exceed the turn's share, need
+/// one.
+void worker::finish_turn()
 {
-    // Those that are ready now: who becomes ready meanwhile, by yielding for one, has its turn
-    // after the next look at the sockets.
-    ready_list now_ready;
-    now_ready.splice(now_ready.end(), ready_);
-    while (!now_ready.empty()) {
-        auto& front = now_ready.front();
-        now_ready.pop_front();
-        front.resume();
+    constexpr int resumption_count_max = 64;
+    for (int count = 0; !ready_.empty(); ++count) {
+        auto& next = ready_.front();
+        ready_.pop_front();
+        if (next.end_yield() || count >= resumption_count_max)
+            postponed_.push_back(next);
+        else
+            next.resume();
     }
     while (!deferred_.empty()) {
         const auto last = std::move(deferred_.back());
         deferred_.pop_back();
         last();
     }
+    postponed_.splice(postponed_.end(), ready_);
+    if (!postponed_.empty() && !std::exchange(is_resumption_posted_, true))
+        post([this] { resume_postponed(); });
+    if (follows_clock_) set_timer();
 }
 
-void worker::run()
+void worker::resume_postponed()
 {
-    while (!is_stopping_) {
-        readiness_.wait(ready_.empty() ? timeout_of_next_wait() : 0);
-        now_ = clock::now();
-        if (has_posts_) {
-            std::uint64_t count = 0;
-            [[maybe_unused]] const auto taken = ::read(wake_fd_, &count, sizeof count);
-            has_posts_ = false;  // before the posts run: one that comes meanwhile wakes us again
-            context_.restart();
-            // Later posts wait for the next round, or they could starve the sockets.
-            for (auto left = post_count_.load(); left > 0 && context_.poll_one() > 0; --left)
-                --post_count_;
-        }
-        deadlines_.expire(now_);
-        drain_ready();
+    is_resumption_posted_ = false;
+    ready_list due;
+    due.swap(postponed_);
+    while (!due.empty()) {
+        auto& next = due.front();
+        due.pop_front();
+        next.resume();
     }
-    // What was posted last (sessions handing back what they hold) still runs.
-    context_.restart();
-    context_.poll();
-    while (!ready_.empty() || !deferred_.empty()) drain_ready();
+}
+
+/// Most deadlines are disarmed before they pass. The timer is left to expire then, since setting it
+/// takes a system call.
+void worker::set_timer()
+{
+    const auto due =
+        std::min(deadlines_.next().value_or(clock::time_point::max()), hang_ups_.due());
+    if (due >= timer_due_) return;
+    timer_due_ = due;
+    timer_.expires_at(due);
+    timer_.async_wait([this](const error_code& failure) {
+        if (failure) return;  // it has been set again
+        take_turn([this] {
+            timer_due_ = clock::time_point::max();
+            deadlines_.expire(now_);
+            if (hang_ups_.due() <= now_) hang_ups_.run(now_);
+        });
+    });
 }
 
 std::unique_ptr<std::byte[]> worker::borrow_buffer()

@@ -2,13 +2,14 @@
 
 #include "core/runtime/loop/deadlines.hpp"
 #include "core/runtime/loop/event_set.hpp"
-#include "core/runtime/loop/readiness.hpp"
+#include "core/runtime/loop/hang_up_check.hpp"
+#include "core/runtime/loop/socket_watch.hpp"
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/steady_timer.hpp>
 
 #include <array>
-#include <atomic>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -18,19 +19,19 @@
 
 namespace pgtorii::runtime {
 
-/// One thread of the pool: an io_context (hint 1) for what other threads post, its readiness
-/// source, its deadlines, and the buffers that sessions at work borrow. Everything but `post` is
-/// for the thread that runs it.
+/// One thread of the io_context pool. Its io_context has the thread's only epoll set, queue and
+/// timer. Each handler is a *turn*: it raises events, and then resumes the coroutines that wait for
+/// them. The worker also has the buffers that sessions at work borrow. Everything but post() and
+/// stop() is for the thread that runs it.
 class worker {
 public:
-    explicit worker(int index);
+    explicit worker(int index, wait_method method = default_wait_method());
 
     int index() const { return index_; }
-    readiness& source() { return readiness_; }
     ready_list& ready() { return ready_; }
     runtime::deadlines& deadlines() { return deadlines_; }
 
-    /// The time of the present turn of the loop: read once a turn, not once a deadline.
+    /// The time of the present turn: read once a turn, not once a deadline.
     clock::time_point now() const { return now_; }
     void arm(deadline& which, clock::duration length) { deadlines_.arm(which, length, now_); }
 
@@ -40,12 +41,28 @@ public:
     template <class Function>
     void post(Function function)
     {
-        ++post_count_;
-        boost::asio::post(context_, std::move(function));
-        wake();
+        boost::asio::post(context_,
+                          [this, posted = std::move(function)]() mutable { take_turn(posted); });
     }
 
-    /// Runs `function` at the end of this turn of the loop: for what must outlive the coroutine
+    /// For the handlers of this worker's io_context: calls `action`, and then resumes the
+    /// coroutines that have become ready.
+    template <class Action>
+    void take_turn(Action&& action)
+    {
+        if (follows_clock_) now_ = clock::now();
+        std::forward<Action>(action)();
+        finish_turn();
+    }
+
+    // For watched_descriptor.
+    result<socket_watch::handle> watch(int fd, socket_watch::listener& told)
+    {
+        return socket_watch::start(context_, method_, fd, told);
+    }
+    void check_for_hang_up(hang_up_check::socket& socket) { hang_ups_.add(socket, now_); }
+
+    /// Runs `function` at the end of this turn: for what must outlive the coroutine
     /// that asks for it.
     template <class Function>
     void defer(Function function)
@@ -53,10 +70,12 @@ public:
         deferred_.emplace_back(std::move(function));
     }
 
-    /// The loop. Ends after stop().
+    /// Runs the io_context until stop().
     void run();
-    /// From any thread.
+    /// Ends run() when all that was posted before has run.
     void stop();
+    /// Instead of run(), for tests: handles all that has happened, and returns. Time stands still.
+    void poll();
 
     /// Scratch memory for one call (read, scan, forward): never kept across a wait.
     std::span<std::byte> scratch() { return scratch_; }
@@ -71,20 +90,21 @@ public:
 private:
     static constexpr std::size_t spare_buffer_count_max = 64;
 
-    void wake();
-    int timeout_of_next_wait() const;
-    void drain_ready();
+    void finish_turn();
+    void resume_postponed();
+    void set_timer();
 
     int index_;
-    boost::asio::io_context context_{1};
-    readiness readiness_;
+    wait_method method_;
+    // Other threads only post, so the sockets' operations need no lock.
+    boost::asio::io_context context_{BOOST_ASIO_CONCURRENCY_HINT_UNSAFE_IO};
+    boost::asio::steady_timer timer_{context_};  // for the earliest deadline or hang-up check
+    clock::time_point timer_due_ = clock::time_point::max();
+    bool follows_clock_ = false;
     ready_list ready_;
-    event_set wake_events_;
-    watched_descriptor wake_watch_;
-    int wake_fd_ = -1;
-    std::atomic<bool> is_stopping_{false};
-    std::atomic<bool> has_posts_{false};
-    std::atomic<std::size_t> post_count_{0};  // posted, and not yet run
+    ready_list postponed_;  // they are resumed after the next look at the sockets
+    bool is_resumption_posted_ = false;
+    hang_up_check hang_ups_;
     runtime::deadlines deadlines_;
     clock::time_point now_ = clock::now();
     std::vector<std::function<void()>> deferred_;

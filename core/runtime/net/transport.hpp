@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/result.hpp"
-#include "core/runtime/loop/readiness.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -25,11 +25,11 @@ public:
     transport(const transport&) = delete;
     transport& operator=(const transport&) = delete;
 
-    /// Takes a connected (or connecting) non-blocking socket and watches it on `source`.
-    error_code open(readiness& source, descriptor socket, event_set& target, std::uint32_t in_bit,
+    /// Takes a connected (or connecting) non-blocking socket and watches it on `home`.
+    error_code open(worker& home, descriptor socket, event_set& target, std::uint32_t in_bit,
                     std::uint32_t out_bit)
     {
-        return watch_.watch(source, std::move(socket), target, in_bit, out_bit);
+        return watch_.watch(home, std::move(socket), target, in_bit, out_bit);
     }
     /// From now on another one on the same worker is told.
     void watch_for(event_set& target, std::uint32_t in_bit, std::uint32_t out_bit)
@@ -41,10 +41,9 @@ public:
     void close();
     /// Ends the watch and keeps the connection: it belongs to no worker until resume().
     void pause() { watch_.pause(); }
-    error_code resume(readiness& source, event_set& target, std::uint32_t in_bit,
-                      std::uint32_t out_bit)
+    error_code resume(worker& home, event_set& target, std::uint32_t in_bit, std::uint32_t out_bit)
     {
-        return watch_.resume(source, target, in_bit, out_bit);
+        return watch_.resume(home, target, in_bit, out_bit);
     }
 
     /// From here on the stream is TLS. Towards a client; `early`: what was read of its handshake.
@@ -58,12 +57,12 @@ public:
     const tls_stream* tls() const { return tls_.get(); }
 
     /// Makes the next read try, whether an edge has told of something to read or not.
-    void expect_input() { watch_.is_readable = true; }
+    void expect_input() { watch_.expect_input(); }
     /// There may be something to read: an edge came and no read has found the stream empty since.
-    bool is_readable() const { return watch_.is_readable || holds_more_; }
-    /// The peer has closed its side, or the connection is broken: reads will come to the end.
-    bool has_hung_up() const { return watch_.peer_closed; }
-    bool is_writable() const { return watch_.is_writable; }
+    bool is_readable() const { return watch_.is_readable() || holds_more_; }
+    /// The peer is known to have closed its side, or the connection to be broken.
+    bool has_hung_up() const { return watch_.has_hung_up(); }
+    bool is_writable() const { return watch_.is_writable(); }
 
     /// Reads what is there, at most `into`. Zero bytes: nothing there now. Errors: error::eof at
     /// the end of the stream, else the system's. A read that fills less than `into` clears

@@ -1,7 +1,7 @@
 #include "core/runtime/tls/tls_stream.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "core/runtime/loop/readiness.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
 #include "core/runtime/tls/tls_error.hpp"
 
 #include <boost/asio/error.hpp>
@@ -156,7 +156,7 @@ result<std::size_t> tls_stream::receive(std::span<std::byte> into)
         if (early_used_ == early_.size()) early_ = {};
         return count;
     }
-    if (watch_ && !watch_->is_readable) return std::size_t{0};
+    if (watch_ && !watch_->is_readable()) return std::size_t{0};
     const auto got = watch_ ? watch_->receive(into) : receive_some(fd_, into);
     if (got.has_error()) socket_failure_ = got.error();
     return got;
@@ -221,7 +221,7 @@ result<std::size_t> tls_stream::read(std::span<std::byte> into)
         }
         count += got;
         // The usual case: one record, all of it there, and nothing behind it.
-        if (watch_ && !watch_->is_readable && SSL_has_pending(ssl_) == 0) {
+        if (watch_ && !watch_->is_readable() && SSL_has_pending(ssl_) == 0) {
             may_have_more_ = false;
             break;
         }

@@ -22,8 +22,8 @@ client::client(session_home& worker, std::uint64_t number, runtime::descriptor a
       settings(worker.settings),
       timeout_(events, event_deadline)
 {
-    const auto failure = socket.open(home.loop.source(), std::move(accepted), events,
-                                     event_client_in, event_client_out);
+    const auto failure =
+        socket.open(home.loop, std::move(accepted), events, event_client_in, event_client_out);
     if (failure) is_gone = true;
     session_count(activity_).add();
 }
@@ -115,8 +115,7 @@ void client::note(std::uint32_t event_bits)
     if (event_bits & event_cancel) wants_cancel = true;
 
     if (event_bits & event_client_in && !is_gone) {
-        // After a short read the socket stays readable only if the peer has closed it, because
-        // epoll reports no separate edge for the end of file.
+        // After a short read the socket stays readable only if the peer is known to have closed it.
         while (socket.is_readable() && input.has_room() && read(input.size() + 1)) {
         }
         if (!input.has_room() && socket.has_hung_up()) is_gone = true;

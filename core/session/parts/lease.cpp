@@ -152,7 +152,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
         idle_connection.reset();
     if (idle_connection) {
         auto& link = add_connection(std::move(idle_connection));
-        if (!link.transport.resume(cluster_->loop.source(), client_.events, event_server_in,
+        if (!link.transport.resume(cluster_->loop, client_.events, event_server_in,
                                    event_server_out)) {
             outcome.what = opening::outcome::ready;
         }
@@ -274,7 +274,7 @@ task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay
     auto packet = name == pool.application_name
                       ? pool.key
                       : protocol::with_startup_value(pool.key, "application_name", name);
-    const server_dial::listener listener{cluster_->loop.source(), client_.events, event_server_in,
+    const server_dial::listener listener{cluster_->loop, client_.events, event_server_in,
                                          event_server_out};
     const bool relays = relay != nullptr;
     link_opener opener{*cluster_,         link,           listener, event_login,

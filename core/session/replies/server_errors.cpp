@@ -47,6 +47,7 @@ bool on_fatal_error(reply_access session, server_link& link, const protocol::err
     // These codes may mean a shutdown, or the end of only this connection: see
     // handle_connection_loss().
     const bool is_unclear = fields.sqlstate == "57P01" || fields.sqlstate == "57P02";
+    link.transport.expect_input();  // the end of the stream may have come with this message
     if (is_unclear) session.cluster().report_shutdown(link.node());
     // transaction_timeout on any server ends the session. A standby's idle timeouts do not, because
     // the session may have been busy on another server.

@@ -10,6 +10,7 @@
 #include "core/login/login_rules.hpp"
 #include "core/prepared/prepared_statements.hpp"
 #include "core/runtime/loop/awaited_value.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 #include "core/runtime/loop/side_threads.hpp"
 #include "core/runtime/loop/worker.hpp"
 #include "core/runtime/tls/tls_context.hpp"

@@ -1,6 +1,7 @@
 #include "core/links/link_pool.hpp"
 
 #include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/worker.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -24,7 +25,7 @@ struct connected {
 
 /// The watch of links that tests park.
 struct bench {
-    pgtorii::runtime::readiness source;
+    pgtorii::runtime::worker source{0};
     pgtorii::runtime::ready_list ready;
     pgtorii::runtime::event_set events{ready};
 

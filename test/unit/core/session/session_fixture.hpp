@@ -225,7 +225,7 @@ protected:
     session_home home_;
     std::shared_ptr<core::pool> pool_;
     // Watches the server connection until the session takes it.
-    runtime::readiness source_;
+    runtime::worker source_{0};
     runtime::ready_list ready_;
     runtime::event_set events_{ready_};
 };

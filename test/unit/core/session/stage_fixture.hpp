@@ -60,7 +60,6 @@ public:
         : worker_fixture(
               settings_without_failover_hold("pin_unknown_functions = trust\n" + parameters), 2)
     {
-        loop_.stop();  // from now on run() only resumes what is ready
         add_idle_connection(primary, primary_node);
         add_idle_connection(standby, standby_node);
         session.work = home_.take_work();
@@ -71,14 +70,7 @@ public:
     }
 
     /// Lets the session react to all that has happened.
-    void react()
-    {
-        for (bool is_busy = true; is_busy;) {
-            loop_.source().wait(0);
-            is_busy = !loop_.ready().empty();
-            loop_.run();
-        }
-    }
+    void react() { loop_.poll(); }
     void send_from(peer& sender, const messages& outgoing)
     {
         sender.send(outgoing);

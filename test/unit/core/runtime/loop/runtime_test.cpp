@@ -1,7 +1,7 @@
 #include "core/runtime/loop/deadlines.hpp"
 #include "core/runtime/loop/event_set.hpp"
-#include "core/runtime/loop/readiness.hpp"
 #include "core/runtime/loop/task.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
 #include "core/runtime/loop/worker.hpp"
 #include "core/runtime/net/transport.hpp"
 #include "core/session/parts/input_buffer.hpp"
@@ -176,7 +176,7 @@ TEST_CASE("A deadline has passed from its expiry until it is armed or disarmed a
 
 TEST_CASE("A short read is followed by another one only when the peer has closed")
 {
-    readiness source;
+    worker source{0};
     ready_list ready;
     event_set events{ready};
     socket_pair pair;
@@ -186,26 +186,26 @@ TEST_CASE("A short read is followed by another one only when the peer has closed
     REQUIRE(::write(pair.theirs.get(), "hello", 5) == 5);
     SECTION("the peer goes on")
     {
-        source.wait(1000);
+        source.poll();
         CHECK(events.pending() == 1);
         CHECK(*stream.read(buffer) == 5);
         CHECK_FALSE(stream.is_readable());
         REQUIRE(::write(pair.theirs.get(), "more", 4) == 4);
-        source.wait(1000);
+        source.poll();
         CHECK(stream.is_readable());
         CHECK(*stream.read(buffer) == 4);
     }
     SECTION("the end came with the bytes")
     {
         pair.theirs.close();
-        source.wait(1000);
+        source.poll();
         CHECK(*stream.read(buffer) == 5);
         CHECK(stream.is_readable());
         CHECK(stream.read(buffer).error() == boost::asio::error::eof);
     }
     SECTION("a full buffer may have left something")
     {
-        source.wait(1000);
+        source.poll();
         CHECK(*stream.read(std::span{buffer}.first(5)) == 5);
         CHECK(stream.is_readable());
         CHECK(*stream.read(buffer) == 0);
@@ -215,7 +215,7 @@ TEST_CASE("A short read is followed by another one only when the peer has closed
 
 TEST_CASE("A full socket tells when it can be written again, and nothing before")
 {
-    readiness source;
+    worker source{0};
     ready_list ready;
     event_set events{ready};
     socket_pair pair;
@@ -226,12 +226,12 @@ TEST_CASE("A full socket tells when it can be written again, and nothing before"
         std::size_t sent = 0;
         while (stream.is_writable()) sent += *stream.write(much);
         CHECK(sent > 0);
-        source.wait(0);
+        source.poll();
         CHECK((events.pending() & 2) == 0);
         std::vector<std::byte> taken(1 << 22);
         while (::read(pair.theirs.get(), taken.data(), taken.size()) > 0) {
         }
-        source.wait(1000);
+        source.poll();
         CHECK((events.pending() & 2) == 2);
         CHECK(stream.is_writable());
         std::vector<std::uint32_t> seen;
@@ -242,7 +242,7 @@ TEST_CASE("A full socket tells when it can be written again, and nothing before"
 
 TEST_CASE("A descriptor that is closed while its event is in the batch is not told")
 {
-    readiness source;
+    worker source{0};
     ready_list ready;
     event_set events{ready};
     socket_pair first;
@@ -257,7 +257,7 @@ TEST_CASE("A descriptor that is closed while its event is in the batch is not to
     REQUIRE(::write(first.theirs.get(), "x", 1) == 1);
     REQUIRE(::write(second.theirs.get(), "x", 1) == 1);
     a.close();
-    source.wait(1000);
+    source.poll();
     CHECK(events.pending() == 4);
 }
 

@@ -2,6 +2,7 @@
 
 #include "core/runtime/loop/control_groups.hpp"
 #include "core/runtime/loop/task.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
 #include "core/runtime/loop/worker_count.hpp"
 #include "test/unit/temporary_directory.hpp"
 
@@ -21,11 +22,12 @@ struct worker_with_socket {
         std::array<int, 2> ends{};
         REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends.data()) == 0);
         peer = descriptor{ends[1]};
-        REQUIRE(!socket.watch(loop.source(), descriptor{ends[0]}, input, 1, 0));
+        REQUIRE(!socket.watch(loop, descriptor{ends[0]}, input, 1, 0));
     }
     void send() const { REQUIRE(::write(peer.get(), "x", 1) == 1); }
+    result<std::size_t> receive() { return socket.receive(loop.scratch()); }
 
-    worker loop{0};
+    worker loop{0, GENERATE(wait_method::reactor_operation, wait_method::async_wait)};
     event_set input{loop.ready()};
     watched_descriptor socket;
     descriptor peer;
@@ -87,7 +89,10 @@ TEST_CASE_METHOD(worker_with_socket, "A worker's timer follows the earliest dead
     deadline late{expiry, 1};
     deadline early{expiry, 2};
     int expiry_count = 0;
-    auto reader = on_each_event(input, [&] { loop.arm(early, std::chrono::milliseconds{2}); });
+    auto reader = on_each_event(input, [&] {
+        (void)receive();
+        loop.arm(early, std::chrono::milliseconds{2});
+    });
     auto waiter = on_each_event(expiry, [&] {
         if (++expiry_count == 3) return loop.stop();
         send();
@@ -99,6 +104,78 @@ TEST_CASE_METHOD(worker_with_socket, "A worker's timer follows the earliest dead
     loop.run();
     CHECK(early.has_passed());
     CHECK(late.is_armed());
+}
+
+TEST_CASE_METHOD(worker_with_socket, "A hang-up that arrives with data is noticed")
+{
+    const bool is_read = GENERATE(true, false);
+    bool has_ended = false;
+    auto reader = on_each_event(input, [&] {
+        has_ended = is_read ? receive().has_error() : socket.has_hung_up();
+        if (has_ended) loop.stop();
+    });
+    event_set expiry{loop.ready()};
+    deadline limit{expiry, 1};
+    auto waiter = on_each_event(expiry, [&] { loop.stop(); });
+    reader.start();
+    waiter.start();
+    loop.arm(limit, std::chrono::seconds{20});
+    send();
+    REQUIRE(::shutdown(peer.get(), SHUT_WR) == 0);
+    loop.run();
+    CHECK(has_ended);
+}
+
+TEST_CASE_METHOD(worker_with_socket, "Coroutines that wake each other do not starve the sockets")
+{
+    event_set ping{loop.ready()};
+    event_set pong{loop.ready()};
+    int count = 0;
+    bool has_read = false;
+    auto one = on_each_event(ping, [&] {
+        if (++count == 1) send();
+        if (has_read || count == 100'000) return loop.stop();
+        pong.raise(1);
+    });
+    auto other = on_each_event(pong, [&] { ping.raise(1); });
+    auto reader = on_each_event(input, [&] { has_read = true; });
+    for (auto* each : {&one, &other, &reader}) each->start();
+    ping.raise(1);
+    loop.run();
+    CHECK(count < 1000);
+}
+
+TEST_CASE_METHOD(worker_with_socket, "A socket moves between running workers without losing input")
+{
+    constexpr int move_count = 200;
+    worker second{1, GENERATE(wait_method::reactor_operation, wait_method::async_wait)};
+    event_set second_input{second.ready()};
+    std::size_t byte_count = 0;
+    // The byte is sent before the old worker lets go, so that its edge is still queued there.
+    const auto read_and_move = [&](worker& from, worker& to, event_set& target) {
+        std::array<std::byte, 2> room{};
+        const auto got = socket.receive(room);
+        if (!got || *got == 0) return;
+        byte_count += *got;
+        if (byte_count >= move_count || ::write(peer.get(), "x", 1) != 1) {
+            socket.close();
+            to.stop();
+            return from.stop();
+        }
+        socket.pause();
+        to.post([&] { (void)socket.resume(to, target, 1, 0); });
+    };
+    auto here = on_each_event(input, [&] { read_and_move(loop, second, second_input); });
+    here.start();
+    std::thread other{[&] {
+        auto there = on_each_event(second_input, [&] { read_and_move(second, loop, input); });
+        there.start();
+        second.run();
+    }};
+    send();
+    loop.run();
+    other.join();
+    CHECK(byte_count == move_count);
 }
 
 TEST_CASE("The CPU limit is the lowest quota of the control group and its ancestors")

@@ -1,5 +1,6 @@
 #include "core/runtime/loop/event_set.hpp"
-#include "core/runtime/loop/readiness.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
+#include "core/runtime/loop/worker.hpp"
 #include "core/runtime/net/transport.hpp"
 #include "core/runtime/tls/tls_context.hpp"
 #include "core/runtime/tls/tls_error.hpp"
@@ -55,11 +56,11 @@ tls_files& shared_files()
 
 /// One end of a connection.
 struct end {
-    explicit end(readiness& source) : events(ready), at(source) {}
+    explicit end(worker& source) : events(ready), at(source) {}
 
     ready_list ready;
     event_set events;
-    readiness& at;
+    worker& at;
     transport stream;
     bool is_done = false;
     error_code failure;
@@ -89,7 +90,7 @@ struct end {
 
 /// A client and a server with a network between them that hands on `step` bytes at a time.
 struct connection {
-    readiness source;
+    worker source{0};
     end server{source};
     end client{source};
     std::array<descriptor, 2> middle;  // behind the server, behind the client
@@ -126,7 +127,7 @@ struct connection {
             const auto sent = send_some(middle[!to_server].get(), bytes);
             REQUIRE((!sent || *sent == bytes.size()));
         }
-        source.wait(0);
+        source.poll();
         return has_moved;
     }
     void shake_hands()
@@ -276,13 +277,13 @@ TEST_CASE("The end of a connection comes behind its last bytes")
     {
         both.carry();
         both.middle[0].close();
-        both.source.wait(0);
+        both.source.poll();
     }
     both.carry();
     CHECK(both.server.read() == "last words");
     if (!both.server.failure) {
         both.middle[0].close();
-        both.source.wait(0);
+        both.source.poll();
         both.server.read();
     }
     CHECK(both.server.failure == boost::asio::error::eof);
@@ -291,7 +292,7 @@ TEST_CASE("The end of a connection comes behind its last bytes")
 TEST_CASE("A connection rests, and goes on elsewhere")
 {
     const auto contexts = make_tls_contexts(settings_of(shared_files()));
-    readiness elsewhere;
+    worker elsewhere{0};
     ready_list ready;
     event_set events{ready};
     connection both{100'000, contexts};
@@ -305,7 +306,7 @@ TEST_CASE("A connection rests, and goes on elsewhere")
         REQUIRE_FALSE(moved.resume(elsewhere, events, 4, 8));
         CHECK(*both.server.stream.write(bytes_of("there you are")) == 13);
         both.carry();
-        elsewhere.wait(1000);
+        elsewhere.poll();
         CHECK(events.pending() == 4);
         CHECK(both.client.read() == "there you are");
         CHECK(*moved.write(bytes_of("here")) == 4);
@@ -364,7 +365,7 @@ TEST_CASE("A million random bytes are no handshake")
     const auto contexts = make_tls_contexts(settings_of(shared_files()));
     std::minstd_rand random{13};
     for (int round = 0; round < 1000; ++round) {
-        readiness source;
+        worker source{0};
         end server{source};
         int ends[2];
         REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) == 0);
@@ -378,7 +379,7 @@ TEST_CASE("A million random bytes are no handshake")
         const auto early = std::span<const std::byte>{noise}.first(random() % 100);
         REQUIRE_FALSE(server.stream.accept_tls(*contexts.clients, early));
         REQUIRE(send_some(theirs.get(), std::span{noise}.subspan(early.size())));
-        source.wait(0);
+        source.poll();
         server.shake();
         CHECK_FALSE(server.is_done);
     }
