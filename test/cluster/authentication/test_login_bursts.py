@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import time
 
 import harness
 import wire
@@ -115,10 +116,10 @@ def test_a_rejection_is_shared_by_waiting_logins_but_not_cached(cluster):
 
 
 def test_another_login_takes_over_when_the_first_leaves_or_times_out(cluster):
-    with proxy_with_small_pool(cluster, authentication_timeout=2) as gate, Burst(gate.port) as burst:
+    with proxy_with_small_pool(cluster, authentication_timeout=8) as gate, Burst(gate.port) as burst:
         mark = cluster.primary.log.mark()
         with stalled_postmaster(cluster), begin_login(gate, "trusted") as first:
-            gate.reload(authentication_timeout=600)
+            time.sleep(5)  # the others have that much longer: a reload cannot change the timeout
             with begin_login(gate, "trusted"):
                 burst.connect(50, "trusted")
                 assert "timeout" in first.answer().error["M"]
