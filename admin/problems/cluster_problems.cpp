@@ -46,6 +46,10 @@ problem down_node(const ha::node_view& node, const ha::server_evidence& server)
     if (!server.was_probed()) {
         found.detail = "It has not responded yet.";
         found.hint = "Wait for its first check, or run pgtorii check.";
+    } else if (server.is_untrusted) {
+        found.detail = shortened(server.cause);
+        found.hint = "The server is running. Renew the certificate that was rejected, or correct "
+                     "the file of root certificates, and reload.";
     } else if (!server.answers || server.has_failed) {
         found.detail = server.cause.empty() ? "It has not responded yet." : shortened(server.cause);
         found.hint = "Start PostgreSQL on this node, or restore the connection to it.";

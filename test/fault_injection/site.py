@@ -99,6 +99,11 @@ class Site:
         return sorted({each["code"] for text in shown
                        for each in (json.loads(text)["problems"] if text else [{"code": "no answer"}])})
 
+    def is_set_up(self) -> bool:
+        """Whether both standbys have been recorded as synchronous. Before that, `strict` has no list to keep."""
+        line = """synchronous_standby_names of node 0 is 'ANY 1 ("standby1", "standby2")'"""
+        return any(line in each.output.read_text() for each in self.trio.gates)
+
     def promoted_servers(self) -> list[harness.Server]:
         return [each for each in self.cluster.standbys if not each.one("SELECT pg_is_in_recovery()")]
 

@@ -67,6 +67,8 @@ class SiteTrial:
             shutil.copy(self._site.cluster.servers[number].log.path, directory / f"server{number}.log")
 
     def _run_rounds(self) -> None:
+        if not wait_for(self._site.is_set_up, harness.WAIT_LIMIT):
+            raise Violation("does not heal", "the standbys do not become synchronous")
         for faults in self._schedule.rounds:
             self._site.set_faults(Faults())
             self._note("no fault")

@@ -86,6 +86,11 @@ TEST_CASE("A standby gets time to follow a new primary before it is reported")
     CHECK(listed_after(30s) == "standby_sealed node_down");
     seen.servers[1].answers = false;
     CHECK(listed_after(0s) == "node_down");
+
+    const auto hint = [&] { return find_cluster_problems(conf, view, seen, record).back().hint; };
+    CHECK_THAT(hint(), Catch::StartsWith("Start PostgreSQL"));
+    seen.servers[1].is_untrusted = true;
+    CHECK_THAT(hint(), Catch::Contains("Renew the certificate"));
 }
 
 TEST_CASE("A certificate is reported shortly before it expires")
