@@ -1,14 +1,14 @@
 #include "admin/manual.hpp"
 
 #include "admin/cli/passwd_options.hpp"
+#include "admin/cli/usage.hpp"
 #include "admin/commands/control_options.hpp"
 #include "admin/init/init_options.hpp"
 #include "admin/rejoin/rejoin_options.hpp"
 #include "admin/route/route_options.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/parameter_text.hpp"
-#include "core/command_line.hpp"
-#include "core/usage.hpp"
+#include "core/options/command_line.hpp"
 #include "routing/rules/decision.hpp"
 
 #include <fmt/format.h>
@@ -51,8 +51,8 @@ std::string help_section(std::string_view verb, std::string_view help)
 std::string options_part()
 {
     std::string text = ".SH OPTIONS\n";
-    for (const auto& each : core::option_rows()) {
-        const auto letter = each.code < core::option_check_config
+    for (const auto& each : option_rows()) {
+        const auto letter = each.code < option_check_config
                                 ? fmt::format("\\fB\\-{:c}\\fR, ", each.code)
                                 : std::string{};
         const auto value = each.argument ? fmt::format("=\\fI{}\\fR", each.argument) : "";
@@ -68,7 +68,7 @@ std::string program_page()
     std::string text =
         title("PGTORII", 1) +
         ".SH NAME\npgtorii \\- pooler, router and failover for PostgreSQL\n.SH SYNOPSIS\n.nf\n";
-    for (const auto& each : core::usage_forms()) {
+    for (const auto& each : usage_forms()) {
         text += "\\fBpgtorii\\fR";
         if (!each.options.empty()) text += fmt::format(" {}", escape_roff(each.options));
         if (!each.verb.empty()) text += fmt::format(" \\fB{}\\fR", escape_roff(each.verb));
@@ -80,7 +80,7 @@ std::string program_page()
             "a single server. It sends writes to the primary and reads to standbys, pools "
             "connections, and performs or follows failovers. It accepts the command line, the "
             "configuration files and the PCP commands of Pgpool\\-II.\n";
-    for (const auto& each : core::usage_forms()) {
+    for (const auto& each : usage_forms()) {
         if (each.verb.empty()) continue;
         text +=
             fmt::format(".TP\n\\fB{}\\fR\n{}\n", escape_roff(each.verb), escape_roff(each.meaning));
@@ -198,7 +198,7 @@ std::string completion()
     std::string words;
     std::string file_options;
     std::string commands;
-    for (const auto& each : core::usage_forms()) {
+    for (const auto& each : usage_forms()) {
         if (!each.verb.empty()) words += fmt::format("{} ", each.verb);
         if (!each.is_control) continue;
         const bool takes_server = each.rest.find("NAME") != std::string_view::npos;
@@ -206,7 +206,7 @@ std::string completion()
                                 control::option_names(each.verb),
                                 takes_server ? " $(_pgtorii_servers)" : "");
     }
-    for (const auto& each : core::option_rows()) {
+    for (const auto& each : option_rows()) {
         words += fmt::format("--{} ", each.name);
         if (!each.argument || std::string_view{each.argument} != "FILE") continue;
         file_options +=

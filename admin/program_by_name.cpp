@@ -2,7 +2,7 @@
 
 #include "admin/cli/passwd_programs.hpp"
 #include "admin/pcp_client/pcp_client.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <filesystem>
 #include <iostream>

@@ -1,11 +1,13 @@
 // The program: command line, configuration, and the one place where admin is wired into core.
 
 #include "admin/check/check_subcommand.hpp"
+#include "admin/cli/arguments.hpp"
 #include "admin/cli/check_config.hpp"
 #include "admin/cli/import_pgbouncer.hpp"
 #include "admin/cli/passwd_verb.hpp"
 #include "admin/cli/reload_verb.hpp"
 #include "admin/cli/upgrade_config.hpp"
+#include "admin/cli/usage.hpp"
 #include "admin/cli/verbs.hpp"
 #include "admin/commands/control_commands.hpp"
 #include "admin/init/init_subcommand.hpp"
@@ -21,18 +23,16 @@
 #include "config/load/load.hpp"
 #include "config/parameters/sample.hpp"
 #include "core/base/absent_file.hpp"
-#include "core/command_line.hpp"
-#include "core/daemon.hpp"
-#include "core/gate.hpp"
-#include "core/login_files.hpp"
+#include "core/options/command_line.hpp"
+#include "core/process/daemon.hpp"
+#include "core/process/process.hpp"
+#include "core/process/service_manager.hpp"
+#include "core/process/signals.hpp"
+#include "core/reload/login_files.hpp"
 #include "core/runtime/control/background_job.hpp"
 #include "core/runtime/control/pid_file.hpp"
 #include "core/runtime/log/log.hpp"
 #include "core/runtime/tls/tls_loading.hpp"
-#include "core/service_manager.hpp"
-#include "core/signals.hpp"
-#include "core/usage.hpp"
-#include "core/witness.hpp"
 #include "ha/view/status_file_io.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 
@@ -43,6 +43,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <functional>
 #include <iostream>
 #include <iterator>
 #include <memory>
@@ -58,7 +59,7 @@ using config::message_level;
 
 constexpr int exit_fatal = 3;  // Pgpool-II's, for everything that is wrong at start
 
-const core::gate* left_behind = nullptr;  // threads of its are still at work
+const core::process* left_behind = nullptr;  // threads of its are still at work
 
 void say(message_level level, std::string_view message, std::string_view hint = {})
 {
@@ -123,29 +124,6 @@ void tell_start(const config::settings& values, std::optional<core::detachment>&
     if (detached) detached->ready(values.logging_collector);
 }
 
-/// Only votes in the watchdog.
-int bear_witness(const core::command_line& call, core::startup_files files,
-                 const core::settings_ptr& values, std::optional<core::detachment>& detached)
-{
-    if (!values->use_watchdog) {
-        throw pgtorii::ha::watchdog_config_error{
-            "cannot run as a witness: use_watchdog is off",
-            "Use the pgpool.conf of the other watchdog nodes."};
-    }
-    const auto config = pgtorii::ha::read_watchdog_config(*values, call.config_file.string());
-    const auto pid_file = take_place(call, *values);
-    pgtorii::ha::shared_watchdog_report board;
-    core::witness witness{values, config, board, std::move(files)};
-    pgtorii::admin::pcp_server pcp{witness, call.pcp_file.string()};
-    pgtorii::admin::web_server web{witness, call};
-    witness.run([&] {
-        pcp.start();
-        web.start();
-        tell_start(*values, detached);
-    });
-    return 0;
-}
-
 int serve(const core::command_line& call)
 {
     if (pgtorii::is_absent_file(call.config_file)) {
@@ -164,38 +142,40 @@ int serve(const core::command_line& call)
         core::completed_settings(file.loaded.values, call));
     runtime::log::configure(*values);
     core::startup_files files{call, std::move(file), std::move(secrets)};
-    if (call.is_witness) return bear_witness(call, std::move(files), values, detached);
-    const auto login = load_login(call, *values);
-    if (!login) return exit_fatal;
-    std::shared_ptr<const pgtorii::ha::watchdog_config> watchdog;
-    if (values->use_watchdog) {
-        watchdog = std::make_shared<pgtorii::ha::watchdog_config>(
-            pgtorii::ha::read_watchdog_config(*values, call.config_file.string()));
-    }
-    const auto pid_file = take_place(call, *values);
     namespace ha = pgtorii::ha;
+    if (call.is_witness && !values->use_watchdog) {
+        throw ha::watchdog_config_error{"cannot run as a witness: use_watchdog is off",
+                                        "Use the pgpool.conf of the other watchdog nodes."};
+    }
+    core::configuration first{values, call.is_witness ? nullptr : load_login(call, *values), {}};
+    if (!call.is_witness && !first.login) return exit_fatal;
+    if (values->use_watchdog)
+        first.watchdog = ha::read_watchdog_config(*values, call.config_file.string());
+    const auto pid_file = take_place(call, *values);
     core::cluster_status status;
     ha::shared_watchdog_report watchdogs;
     const pgtorii::admin::show_commands commands{status.counters, status.pins,      status.checks,
                                                  status.recovery, status.failovers, watchdogs};
-    if (call.discards_status)
-        ha::discard_status_file(ha::work_file(*values, ha::status_file::name));
-    auto gate = std::make_unique<core::gate>(
-        core::configuration{values, login, watchdog, call.discards_status}, status, watchdogs,
-        commands, std::move(files));
-    pgtorii::admin::pcp_server pcp{*gate, call.pcp_file.string()};
-    pgtorii::admin::web_server web{*gate, call};
-    pgtorii::admin::console console{*gate};
-    gate->serve_console_by(
-        [&console](core::console_request asked) { return console.answer(std::move(asked)); });
-    gate->run([&] {
-        console.start();
+    std::optional<core::proxy::options> serving;
+    if (!call.is_witness) {
+        if (call.discards_status)
+            ha::discard_status_file(ha::work_file(*values, ha::status_file::name));
+        serving.emplace(core::proxy::options{status, commands, call.discards_status});
+    }
+    auto process =
+        std::make_unique<core::process>(std::move(first), std::move(files), watchdogs, serving);
+    pgtorii::admin::pcp_server pcp{*process, call.pcp_file.string()};
+    pgtorii::admin::web_server web{*process, call};
+    pgtorii::admin::console console{*process};
+    process->serve_console_by(std::bind_front(&pgtorii::admin::console::answer, &console));
+    process->run([&] {
+        if (serving) console.start();
         pcp.start();
         web.start();
         tell_start(*values, detached);
     });
     // A thread that hangs there for a client that has gone must not hold up the end of the process.
-    if (gate->is_held_up()) left_behind = gate.release();
+    if (process->is_held_up()) left_behind = process.release();
     return 0;
 }
 
@@ -212,7 +192,8 @@ int end_with(int code)
 int print_manual(const std::string& name)
 {
     const auto page = pgtorii::admin::manual_page(name);
-    if (!page) throw core::bad_usage{fmt::format("manual page \"{}\" does not exist", name)};
+    if (!page)
+        throw pgtorii::admin::bad_usage{fmt::format("manual page \"{}\" does not exist", name)};
     std::cout << *page;
     return 0;
 }
@@ -231,8 +212,8 @@ int run(const core::command_line& call, const std::string& program)
 {
     switch (call.what) {
     case core::verb::start: return serve(call);
-    case core::verb::help: std::cerr << core::usage_text(program); return 0;
-    case core::verb::version: std::cerr << core::version_text(); return 0;
+    case core::verb::help: std::cerr << pgtorii::admin::usage_text(program); return 0;
+    case core::verb::version: std::cerr << pgtorii::admin::version_text(); return 0;
     case core::verb::print_sample_config: std::cout << config::sample_config(); return 0;
     case core::verb::print_manual: return print_manual(call.verb_arguments.front());
     case core::verb::control: return pgtorii::admin::control::run(call, std::cout, std::cerr);
@@ -272,10 +253,10 @@ int main(int count, char** arguments)
     const std::span<const char* const> given{arguments, static_cast<std::size_t>(count)};
     try {
         if (const auto code = pgtorii::admin::run_program_by_name(given)) return *code;
-        return end_with(
-            run(core::parse_command_line(given, core::read_surroundings()), arguments[0]));
-    } catch (const core::bad_usage& wrong) {
-        std::cerr << wrong.what() << '\n' << core::usage_text(arguments[0]);
+        return end_with(run(pgtorii::admin::parse_command_line(given, core::read_surroundings()),
+                            arguments[0]));
+    } catch (const pgtorii::admin::bad_usage& wrong) {
+        std::cerr << wrong.what() << '\n' << pgtorii::admin::usage_text(arguments[0]);
         return 1;
     } catch (const runtime::pid_file_failure& wrong) {
         std::cerr << wrong.what() << '\n';

@@ -20,7 +20,7 @@ HA = stack("ha", "view record client monitor causal recovery vip consensus peers
 SESSION = [*stack("core/session", "request worker parts startup read analyze route cache replies failure "
                                   "checkout local send relay finish"), "core/session"]
 CORE = [*stack("core", "settings prepared commit statistics login links peers notify catalog cache"), *SESSION,
-        "core/cluster", "core"]
+        *stack("core", "cluster options listen reload handover process"), "core"]
 ADMIN = [*stack("admin", "server show problems metrics pcp rest control cli commands "
                          "pcp_client route check init rejoin"),
          "admin"]

@@ -1,7 +1,7 @@
 #include "admin/check/check_start.hpp"
 
 #include "admin/check/check_findings.hpp"
-#include "core/listener.hpp"
+#include "core/listen/listener.hpp"
 #include "core/runtime/control/pid_file.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 

@@ -3,7 +3,7 @@
 #include "admin/check/check_commands.hpp"
 #include "admin/check/check_facts.hpp"
 #include "config/load/load.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <vector>
 

@@ -19,7 +19,7 @@
 #include "admin/problems/notices.hpp"
 #include "admin/problems/rule_table.hpp"
 #include "admin/problems/suggestions.hpp"
-#include "core/login_files.hpp"
+#include "core/reload/login_files.hpp"
 #include "core/runtime/control/pid_file.hpp"
 
 #include <fmt/format.h>

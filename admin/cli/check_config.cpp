@@ -6,7 +6,7 @@
 #include "config/load/load.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/login/login_rules.hpp"
-#include "core/login_files.hpp"
+#include "core/reload/login_files.hpp"
 #include "core/runtime/tls/tls_loading.hpp"
 
 #include <algorithm>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "config/load/load.hpp"
-#include "core/command_line.hpp"
 #include "core/login/login_rules.hpp"
+#include "core/options/command_line.hpp"
 #include "core/runtime/tls/tls_context.hpp"
 
 #include <iosfwd>

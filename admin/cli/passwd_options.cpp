@@ -1,5 +1,6 @@
 #include "admin/cli/passwd_options.hpp"
 
+#include "admin/cli/arguments.hpp"
 #include "admin/cli/own_account.hpp"
 #include "admin/cli/verb_options.hpp"
 
@@ -149,7 +150,7 @@ options parse_options(std::span<const std::string> arguments, const core::surrou
 {
     options asked;
     const char* const no_arguments[] = {"pgtorii"};
-    const auto usual = core::parse_command_line(no_arguments, around);
+    const auto usual = parse_command_line(no_arguments, around);
     asked.config_file = usual.config_file;
     asked.user = own_account().name;
     auto rest = read_options(

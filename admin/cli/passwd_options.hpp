@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/text/secret.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <cstdint>
 #include <getopt.h>

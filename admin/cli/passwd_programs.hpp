@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/cli/secret_prompt.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <iosfwd>
 #include <span>

@@ -1,5 +1,6 @@
 #include "admin/commands/control_commands.hpp"
 
+#include "admin/cli/arguments.hpp"
 #include "admin/commands/control_options.hpp"
 #include "admin/commands/control_output.hpp"
 #include "admin/control/control_client.hpp"
@@ -150,7 +151,7 @@ report hand_over(control_client& process, const options&)
 }
 
 struct command_row {
-    std::string_view name;  ///< The subcommand, as listed in core::usage_forms().
+    std::string_view name;  ///< The subcommand, as listed in usage_forms().
     report (*run)(control_client&, const options&);
 };
 
@@ -168,7 +169,7 @@ report execute(const options& opts, const std::filesystem::path& default_file)
         return std::ranges::find(commands, opts.command, &command_row::name)->run(process, opts);
     } catch (const refused& refusal) {
         return {.body = refusal.body, .code = exit_failure};
-    } catch (const core::bad_usage& error) {
+    } catch (const bad_usage& error) {
         return {.body = json::object{{"error", error.what()}}, .code = exit_usage};
     } catch (const control_failure& failure) {
         return {.body = json::object{{"error", config::printable(failure.what())},
@@ -184,7 +185,7 @@ int run(const core::command_line& call, std::ostream& out, std::ostream& termina
     options opts;
     try {
         opts = parse_options(call.verb_arguments);
-    } catch (const core::bad_usage& error) {
+    } catch (const bad_usage& error) {
         terminal << fmt::format(
             "ERROR:  {}\nHINT:  Try \"pgtorii {} --help\" for more information.\n", error.what(),
             call.verb_arguments.front());

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <iosfwd>
 

@@ -1,9 +1,10 @@
 #include "admin/commands/control_options.hpp"
 
+#include "admin/cli/arguments.hpp"
+#include "admin/cli/usage.hpp"
 #include "admin/cli/verb_options.hpp"
 #include "config/text/text.hpp"
-#include "core/command_line.hpp"
-#include "core/usage.hpp"
+#include "core/options/command_line.hpp"
 
 #include <fmt/format.h>
 
@@ -54,14 +55,13 @@ std::string help_of_flags(std::string_view command)
 
 void take_operands(options& opts, const std::vector<std::string>& operands)
 {
-    const auto form = std::ranges::find(core::usage_forms(), opts.command, &core::usage_form::verb);
+    const auto form = std::ranges::find(usage_forms(), opts.command, &usage_form::verb);
     const std::size_t count_max = form->rest.find("NAME") == std::string_view::npos ? 0 : 1;
     if (operands.size() > count_max) {
-        throw core::bad_usage{fmt::format("too many command-line arguments (first is {})",
-                                          config::in_quotes(operands[count_max]))};
+        throw bad_usage{fmt::format("too many command-line arguments (first is {})",
+                                    config::in_quotes(operands[count_max]))};
     }
-    if (operands.empty() && form->rest.ends_with("NAME"))
-        throw core::bad_usage{"no server specified"};
+    if (operands.empty() && form->rest.ends_with("NAME")) throw bad_usage{"no server specified"};
     if (!operands.empty()) opts.server = operands.front();
 }
 
@@ -78,7 +78,7 @@ options parse_options(std::span<const std::string> arguments)
     }
     known.push_back({});
     const auto apply = [&opts](int code, const std::string& value) {
-        if (code == 'f' && value.empty()) throw core::bad_usage{"option \"-f\" needs a value"};
+        if (code == 'f' && value.empty()) throw bad_usage{"option \"-f\" needs a value"};
         if (code == 'f') opts.config_file = value;
         if (code == 'h') opts.wants_help = true;
         if (code >= first_flag_code) opts.*flags[code - first_flag_code].flag = true;
@@ -88,8 +88,8 @@ options parse_options(std::span<const std::string> arguments)
         const bool is_letter = !lacks_value && optopt > 0 && optopt < first_flag_code;
         const auto name =
             config::in_quotes(is_letter ? std::string{'-', static_cast<char>(optopt)} : word);
-        throw core::bad_usage{lacks_value ? fmt::format("option {} needs a value", name)
-                                          : fmt::format("unrecognized option {}", name)};
+        throw bad_usage{lacks_value ? fmt::format("option {} needs a value", name)
+                                    : fmt::format("unrecognized option {}", name)};
     };
     const auto operands = read_options(arguments.subspan(1), ":f:h", known.data(), apply, refuse);
     if (!opts.wants_help) take_operands(opts, operands);
@@ -108,7 +108,7 @@ std::string option_names(std::string_view command)
 std::string help_text(std::string_view command)
 {
     std::string text = "Usage:\n";
-    for (const auto& each : core::usage_forms()) {
+    for (const auto& each : usage_forms()) {
         if (!each.is_control || (!command.empty() && each.verb != command)) continue;
         text += fmt::format("  pgtorii {} {}\n    {}\n{}\n", each.verb, each.rest, each.meaning,
                             help_of_flags(each.verb));

@@ -28,7 +28,7 @@ struct options {
     bool is_forced = false;
 };
 
-/// Parses `arguments`, which begin with the subcommand. Throws core::bad_usage.
+/// Parses `arguments`, which begin with the subcommand. Throws bad_usage.
 options parse_options(std::span<const std::string> arguments);
 
 /// Returns the long options of a command, separated by spaces.

@@ -1,7 +1,8 @@
 #include "admin/commands/control_output.hpp"
 
+#include "admin/cli/arguments.hpp"
 #include "config/text/text.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <boost/json/serialize.hpp>
 #include <fmt/format.h>
@@ -304,9 +305,9 @@ const json::value& find_server(const json::value& servers, const std::string& na
     for (const auto& each : all) {
         if (count == 0 || has_address(each)) choices.push_back(label_of(each));
     }
-    throw core::bad_usage{fmt::format("server {} {}; choose from {}", config::in_quotes(name),
-                                      count == 0 ? "does not exist" : "is ambiguous",
-                                      fmt::join(choices, ", "))};
+    throw bad_usage{fmt::format("server {} {}; choose from {}", config::in_quotes(name),
+                                count == 0 ? "does not exist" : "is ambiguous",
+                                fmt::join(choices, ", "))};
 }
 
 std::string label_of(const json::value& server)

@@ -20,7 +20,7 @@ std::string text(const json::value& object, std::string_view key);
 
 /// Returns the server with this ID in the response of /api/servers, or null.
 const json::value& server_with_id(const json::value& servers, const json::value& id);
-/// Returns the server with this name, else ID, else host:port or host. Throws core::bad_usage
+/// Returns the server with this name, else ID, else host:port or host. Throws bad_usage
 /// unless there is exactly one.
 const json::value& find_server(const json::value& servers, const std::string& name);
 /// Returns, for example, `node 1 (db2)`.

@@ -1,7 +1,7 @@
 #include "admin/control/control_client.hpp"
 
 #include "config/load/load.hpp"
-#include "core/control_socket.hpp"
+#include "core/listen/control_socket.hpp"
 #include "core/runtime/control/pid_file.hpp"
 
 #include <boost/beast/http/parser.hpp>

@@ -3,7 +3,7 @@
 #include "admin/init/init_sql.hpp"
 #include "config/text/text.hpp"
 #include "core/base/counted.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/view/shell_word.hpp"
 

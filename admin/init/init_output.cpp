@@ -2,7 +2,7 @@
 
 #include "admin/init/init_target.hpp"
 #include "config/text/text.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 #include "core/runtime/loop/descriptor.hpp"
 
 #include <fmt/format.h>

@@ -3,9 +3,9 @@
 #include "admin/init/init_names.hpp"
 #include "config/text/text.hpp"
 #include "core/base/ascii.hpp"
-#include "core/command_line.hpp"
 #include "core/links/connection_budget.hpp"
-#include "core/listener.hpp"
+#include "core/listen/listener.hpp"
+#include "core/options/command_line.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 #include "admin/init/init_scripts.hpp"
 
 #include "admin/init/init_conf.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/view/shell_word.hpp"
 

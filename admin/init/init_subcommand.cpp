@@ -1,6 +1,7 @@
 #include "admin/init/init_subcommand.hpp"
 
 #include "admin/check/check_subcommand.hpp"
+#include "admin/cli/arguments.hpp"
 #include "admin/init/init_advice.hpp"
 #include "admin/init/init_files.hpp"
 #include "admin/init/init_sql.hpp"
@@ -64,7 +65,7 @@ int check_generated_config(const plan& setup, std::ostream& terminal)
     const auto file =
         opts.directory / (opts.is_multi_host() ? opts.hosts.front() : "") / "pgpool.conf";
     const char* const arguments[] = {"pgtorii", "check", "-f", file.c_str()};
-    return run_check(core::parse_command_line(arguments, core::read_surroundings()), terminal,
+    return run_check(parse_command_line(arguments, core::read_surroundings()), terminal,
                      opts.is_multi_host() ? check_scope::servers : check_scope::everything);
 }
 

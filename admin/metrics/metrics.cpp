@@ -3,7 +3,7 @@
 #include "admin/metrics/metrics_page.hpp"
 #include "admin/metrics/pool_metrics.hpp"
 #include "admin/show/node_names.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 
 #include <chrono>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/problems/problem.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 
 #include <string>
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/pcp/pcp_conversation.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 
 #include <optional>
 #include <string>

@@ -2,7 +2,7 @@
 
 #include "admin/pcp/pcp_conversation.hpp"
 #include "admin/server/admin_listener.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 #include "core/runtime/log/log.hpp"
 
 #include <string>

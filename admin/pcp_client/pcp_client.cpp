@@ -6,7 +6,7 @@
 #include "admin/pcp_client/pcp_client_password.hpp"
 #include "config/text/text.hpp"
 #include "core/base/absent_file.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <fmt/format.h>
 

@@ -3,7 +3,7 @@
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/problem_list.hpp"
 #include "admin/problems/survey_monitor.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 
 #include <filesystem>
 #include <string>

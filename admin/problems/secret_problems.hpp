@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/problems/problem.hpp"
-#include "core/reload_result.hpp"
+#include "core/reload/reload_result.hpp"
 
 #include <optional>
 #include <string>

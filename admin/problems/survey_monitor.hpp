@@ -3,7 +3,7 @@
 #include "admin/problems/configuration.hpp"
 #include "admin/problems/server_survey.hpp"
 #include "core/base/clock.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 
 #include <map>
 #include <string>

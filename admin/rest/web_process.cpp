@@ -6,7 +6,7 @@
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
 #include "admin/show/node_names.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <boost/json/array.hpp>
 #include <fmt/format.h>

@@ -4,8 +4,8 @@
 #include "admin/rest/sample_ring.hpp"
 #include "admin/rest/web_access.hpp"
 #include "admin/rest/web_message.hpp"
-#include "core/command_line.hpp"
-#include "core/operations.hpp"
+#include "core/options/command_line.hpp"
+#include "core/process/operations.hpp"
 #include "core/runtime/control/executor.hpp"
 
 #include <boost/json/object.hpp>

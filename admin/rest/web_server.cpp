@@ -2,8 +2,8 @@
 
 #include "admin/rest/web_access.hpp"
 #include "config/auth/network_list.hpp"
-#include "core/address_clients.hpp"
-#include "core/control_socket.hpp"
+#include "core/handover/address_clients.hpp"
+#include "core/listen/control_socket.hpp"
 #include "core/runtime/control/pid_file.hpp"
 #include "core/runtime/log/log.hpp"
 

@@ -3,7 +3,7 @@
 #include "admin/rest/web_message.hpp"
 #include "admin/rest/web_routes.hpp"
 #include "admin/server/admin_listener.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 
 #include <string>
 

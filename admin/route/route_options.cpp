@@ -1,7 +1,7 @@
 #include "admin/route/route_options.hpp"
 
 #include "admin/cli/verb_options.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <fmt/format.h>
 

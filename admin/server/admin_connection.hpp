@@ -1,8 +1,8 @@
 #pragma once
 
-#include "core/accepting.hpp"
 #include "core/base/clock.hpp"
 #include "core/base/result.hpp"
+#include "core/listen/accepting.hpp"
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/loop/descriptor.hpp"
 #include "core/runtime/tls/tls_context.hpp"

@@ -1,6 +1,6 @@
 #include "admin/server/admin_listener.hpp"
 
-#include "core/control_socket.hpp"
+#include "core/listen/control_socket.hpp"
 
 #include <fmt/format.h>
 

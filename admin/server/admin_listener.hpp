@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/server/admin_connection.hpp"
-#include "core/listener.hpp"
+#include "core/listen/listener.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "core/runtime/log/log.hpp"
 

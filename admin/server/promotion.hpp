@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 
 namespace pgtorii::admin {
 

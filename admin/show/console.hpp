@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/show/console_tables.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 #include "core/session/worker/console_request.hpp"
 #include "protocol/writer.hpp"
 

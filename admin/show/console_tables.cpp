@@ -4,7 +4,7 @@
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/show.hpp"
 #include "config/text/text.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>

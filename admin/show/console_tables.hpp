@@ -3,7 +3,7 @@
 #include "admin/show/result_table.hpp"
 #include "config/parameters/parameter.hpp"
 #include "core/base/clock.hpp"
-#include "core/operations.hpp"
+#include "core/process/operations.hpp"
 #include "core/statistics/census.hpp"
 #include "core/statistics/session_stats.hpp"
 

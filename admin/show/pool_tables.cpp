@@ -3,7 +3,7 @@
 #include "admin/show/local_time.hpp"
 #include "admin/show/node_words.hpp"
 #include "config/text/secret.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 
 #include <fmt/format.h>

@@ -28,7 +28,7 @@ std::unique_ptr<hosted_session> make_client_session(session_home& home, std::uin
 
 client_session::~client_session()
 {
-    // A session that was cut short (the gate is closing).
+    // A session that was cut short (pgtorii is stopping).
     if (session_.client.has_cancel_key)
         session_.home().services.cancels.remove(session_.client.pid);
 }

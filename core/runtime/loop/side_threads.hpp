@@ -27,7 +27,7 @@ public:
     /// Nothing runs, and nothing waits: the end will not take long. Any thread.
     bool is_idle() const;
 
-    /// `who`: a client's address, or empty for the gate itself. False: too many wait already, and
+    /// `who`: a client's address, or empty for pgtorii itself. False: too many wait already, and
     /// nothing was taken. Any thread. `work` throws nothing.
     [[nodiscard]] bool run(std::function<void()> work, std::string_view who = {});
 

@@ -1,6 +1,7 @@
+#include "admin/cli/arguments.hpp"
 #include "admin/commands/control_options.hpp"
 #include "admin/commands/control_output.hpp"
-#include "core/command_line.hpp"
+#include "core/options/command_line.hpp"
 
 #include <boost/json/parse.hpp>
 #include <catch2/catch.hpp>
@@ -10,7 +11,7 @@ namespace pgtorii::admin::control::commands_test {
 options control_options_from(std::vector<const char*> words)
 {
     words.insert(words.begin(), "pgtorii");
-    return parse_options(core::parse_command_line(words, {}).verb_arguments);
+    return parse_options(admin::parse_command_line(words, {}).verb_arguments);
 }
 
 json::value two_servers()

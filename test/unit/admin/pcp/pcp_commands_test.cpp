@@ -78,6 +78,15 @@ max_pool = 1
     core::cluster_operations* cluster() const override { return cluster_; }
     const ha::cluster_view_ptr& view() const override { return view_; }
     core::cluster_details details() const override { return {}; }
+    core::secret_failures last_secret_check() const override { return {}; }
+    std::vector<std::string> unresolved_peers() const override { return {}; }
+    ha::availability availability() const override { return ha::availability::serving; }
+    void set_draining(bool /*is_draining*/) override {}
+    void set_impaired(bool /*is_impaired*/) override {}
+    runtime::awaitable<ha::outcome> hand_over(bool /*waits*/) override
+    {
+        co_return core::witness_refusal();
+    }
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
     const core::session_stats& figures() const override { return figures_; }

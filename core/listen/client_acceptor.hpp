@@ -1,0 +1,43 @@
+#pragma once
+
+#include "core/listen/accepting.hpp"
+#include "core/runtime/loop/deadlines.hpp"
+#include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/task.hpp"
+#include "core/runtime/loop/watched_descriptor.hpp"
+#include "core/session/worker/session_home.hpp"
+
+#include <list>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// Accepts all clients on one worker, and spreads them over the workers. If several watched the
+/// sockets, each client would wake them all: EPOLLEXCLUSIVE has no effect in a nested epoll set.
+/// Used on its worker only; created and destroyed while the worker does not run.
+class client_acceptor {
+public:
+    /// `all` has the context of every worker. A client goes to the worker with the fewest sessions.
+    /// Throws if a socket cannot be watched.
+    client_acceptor(session_home& here, const std::vector<session_home*>& all,
+                    const std::vector<listening_socket>& sockets);
+
+    void open() { task_.start(); }
+    /// Stops accepting. Clients handed to other workers may still be in those workers' queues.
+    void close() { sockets_.clear(); }
+
+private:
+    runtime::task<> accept_clients();
+    void accept_pending(runtime::watched_descriptor& listener);
+    bool has_capacity() const;
+    void hand_over(arrival client);
+
+    session_home& home_;
+    const std::vector<session_home*>& workers_;
+    runtime::event_set events_;
+    runtime::deadline pause_;
+    std::list<runtime::watched_descriptor> sockets_;
+    runtime::task<> task_;
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,58 @@
+#include "core/process/signals.hpp"
+
+#include "core/runtime/log/log.hpp"
+
+#include <csignal>
+#include <utility>
+
+namespace pgtorii::core {
+
+signal_request request_of(int signal_number)
+{
+    switch (signal_number) {
+    case SIGTERM: return signal_request::stop_smart;
+    case SIGINT: return signal_request::stop_fast;
+    case SIGQUIT: return signal_request::stop_immediate;
+    case SIGHUP: return signal_request::reload;
+    case SIGUSR1: return signal_request::report_usr1;
+    default: return signal_request::none;
+    }
+}
+
+void reset_inherited_signals()
+{
+    std::signal(SIGCHLD, SIG_DFL);
+    sigset_t none;
+    ::sigemptyset(&none);
+    ::sigprocmask(SIG_SETMASK, &none, nullptr);
+}
+
+signal_watch::signal_watch(boost::asio::io_context& home, handler on_request)
+    : signals_(home, SIGTERM, SIGINT, SIGQUIT),
+      on_request_(std::move(on_request))
+{
+    signals_.add(SIGHUP);
+    signals_.add(SIGUSR1);
+    // Pgpool-II uses these inside; from outside they must not end the process.
+    std::signal(SIGUSR2, SIG_IGN);
+    std::signal(SIGPIPE, SIG_IGN);
+    wait();
+}
+
+void signal_watch::stop()
+{
+    is_stopped_ = true;
+    signals_.cancel();
+}
+
+void signal_watch::wait()
+{
+    signals_.async_wait([this](const boost::system::error_code& failure, int signal_number) {
+        // cancel() does not reach a handler that is already queued.
+        if (failure || is_stopped_) return;
+        wait();
+        on_request_(request_of(signal_number), signal_number);
+    });
+}
+
+}  // namespace pgtorii::core
