@@ -49,7 +49,7 @@ task<> client_session::run()
             if (auto work = begin_work(session_, is_over))
                 is_over = !co_await work;
             else if (!is_over)
-                take_events(session_, co_await session_.client.wait());
+                take_events(session_, co_await session_.client.next_events());
             if (!is_over) session_.client.flush();
         }
     } catch (const std::exception& failure) {
@@ -154,7 +154,7 @@ void client_session::on_view_changed()
     // A switchover waits for sessions that may have state.
     const bool must_check =
         session_.pinning.is_check_due() && session_.cluster().view->leaving >= 0;
-    if (lease.waits_for_view || must_check || lease.has_dead_connection() ||
+    if (session_.client.is_watching_view() || must_check || lease.has_dead_connection() ||
         has_connection_to_close(session_))
         wake(event_view);
 }

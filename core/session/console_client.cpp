@@ -35,10 +35,8 @@ task<> answer_console(client& client, std::string text)
          .is_admin = client.settings->admin_users.contains(std::string{client.user()}),
          .is_wanted = answer.is_wanted()},
         answer.deliver());
-    while (!answer.is_there() && !client.is_over() && !client.wants_cancel) {
-        client.note(co_await client.wait());
-        client.flush();
-    }
+    co_await client.wait_until([&] { return answer.is_there(); },
+                               {.ends_at = interruption::cancel});
     if (answer.is_there()) {
         const auto bytes = answer.take();
         client.home.replies.raw(std::as_bytes(std::span{bytes}));
@@ -66,7 +64,7 @@ task<> serve_console(client& client)
             if (client.socket.is_readable() && client.read(wanted) &&
                 client.input.size() > buffered.size())
                 continue;
-            client.note(co_await client.wait());
+            client.note(co_await client.next_events());
             client.flush();
             continue;
         }

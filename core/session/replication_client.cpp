@@ -95,7 +95,7 @@ task<> serve_replication(client& client, lease& lease)
         const bool is_open = forward_to_client(client, link, commands);
         if (!is_open) break;
         if (has_sent) client.events.yield(event_client_in);  // let the worker's other sessions run
-        client.note(co_await client.wait());
+        client.note(co_await client.next_events());
     }
     // Forward the client's last messages, such as CopyDone or Terminate.
     if (client.is_gone) (void)forward_to_server(client, link);

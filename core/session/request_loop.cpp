@@ -178,7 +178,7 @@ task<bool> serve_request(session_state& session, unit request)
             if (auto pending_step = relay(session, state, request))
                 co_await pending_step;
             else if (state.is_running())
-                take_relay_events(session, state, co_await client.wait());
+                take_relay_events(session, state, co_await client.next_events());
         }
         // Use a coroutine only if ending the request must wait for a server.
         if (must_wait_to_close(work, state))
@@ -226,7 +226,7 @@ task<bool> serve_pipeline(session_state& session)
             if (auto pending_step = relay(session, state, framed))
                 co_await pending_step;
             else if (state.is_running())
-                take_relay_events(session, state, co_await client.wait());
+                take_relay_events(session, state, co_await client.next_events());
         }
         if (must_wait_to_close(work, state))
             result.take(co_await wait_and_close_request(session, state));
@@ -236,7 +236,7 @@ task<bool> serve_pipeline(session_state& session)
         // With a fast client and a fast server, nothing else would let other sessions run.
         if (count % pipeline::request_count_max == 0) {
             client.events.yield(event_server_in);
-            const auto events = co_await client.wait();
+            const auto events = co_await client.next_events();
             client.note(events);
             note_idle(client, session.lease, session.idle_time, events);
         }

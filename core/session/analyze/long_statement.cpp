@@ -68,8 +68,9 @@ analyze_long_statement(client& client, std::size_t request_bytes)
             }
         },
         std::to_string(home.loop.index()));
-    while (is_taken && !facts.is_there() && !client.is_over() && !client.wants_cancel)
-        client.note(co_await client.wait());
+    if (is_taken)
+        co_await client.wait_until([&] { return facts.is_there(); },
+                                   {.ends_at = interruption::cancel});
     if (facts.is_there()) text->facts = facts.take();
     if (!text->facts) co_return nullptr;
     home.facts.borrow(text);

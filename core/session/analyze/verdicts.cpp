@@ -2,7 +2,6 @@
 
 #include "core/catalog/catalog_service.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
 #include "core/settings/settings_check.hpp"
 
 #include <algorithm>
@@ -220,7 +219,7 @@ runtime::task<bool> wait_for_facts(cache_access session, routing::query_facts_pt
         client,
         session.lease());  // first, since it can invalidate a lookup in progress
     if (!session.cluster().catalog().ask(requester_of(session), text, client.id)) co_return false;
-    if (!co_await wait_for_event(client, event_catalog, left)) co_return false;
+    if (!co_await client.wait_for_event(event_catalog, left)) co_return false;
     // A change found by the request's own lookup does not count as concurrent DDL.
     auto& revision = session.work().way.catalog_revision;
     const auto begun = std::exchange(revision, client.catalog().revision());

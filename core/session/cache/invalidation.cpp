@@ -131,7 +131,7 @@ task<> announce(client& client, cache_state& caching, const routing::verdict& ve
     if (tables.empty()) co_return;
     runtime::awaited_value<std::string> begun{client.home.loop, client.events, event_memcached};
     shared.begin_writes(tables, begun.deliver());
-    while (!begun.is_there()) client.note(co_await client.wait());
+    co_await client.wait_until([&] { return begun.is_there(); }, {.ends_at = interruption::none});
     writes_of(caching).note_announced(shared, std::move(tables), begun.take());
 }
 
@@ -231,7 +231,8 @@ look_up_in_memcached(cache_access session, std::vector<std::string> tables, std:
     runtime::awaited_value<shared_results::lookup_result> fetched{
         session.home().loop, session.client().events, event_memcached};
     session.cluster().cache->shared->lookup(std::move(tables), std::move(item), fetched.deliver());
-    while (!fetched.is_there()) session.client().note(co_await session.client().wait());
+    co_await session.client().wait_until([&] { return fetched.is_there(); },
+                                         {.ends_at = interruption::none});
     auto found = fetched.take();
     if (found.what != shared_results::lookup_result::kind::known) co_return found;
     session.client().catalog().note_shared_version(found.versions.front());

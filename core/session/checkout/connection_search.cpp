@@ -60,13 +60,15 @@ task<opening> obtain_connection(client& client, lease& lease, int node, bool mus
                         ? waited < password_wait
                         : waited < connection_wait && cluster.links.has_link(*pool, node));
         };
-        while (pool->cannot_grow() && may_wait() &&
-               (clock::now() < ignores_idle_until || !cluster.links.has_parked(*pool, node))) {
+        const auto may_try = [&] {
+            if (!pool->cannot_grow() || !may_wait() ||
+                (clock::now() >= ignores_idle_until && cluster.links.has_parked(*pool, node)))
+                return true;
             if (cluster.links.has_link(*pool, node)) cluster.recall_idle();
-            runtime::deadline pause{client.events, event_pause};
-            cluster.loop.arm(pause, std::chrono::milliseconds{2});
-            client.note(co_await client.wait());
-        }
+            return false;
+        };
+        if (pool->cannot_grow())
+            co_await client.wait_until(may_try, {.poll_period = std::chrono::milliseconds{2}});
         auto outcome = co_await lease.obtain(node, must_be_unused, ignores_custom_settings);
         if (!outcome.has_stopped_growth || !may_wait()) co_return outcome;
         ignores_idle_until = clock::now() + std::exchange(backoff, 2 * backoff);

@@ -1,7 +1,6 @@
 #include "core/session/checkout/rebalancing.hpp"
 
 #include "core/session/parts/connections.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/route/router.hpp"
 
 #include <chrono>
@@ -85,7 +84,7 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
         const auto next = cluster.causal.progress_of(to);
         if (next.replayed >= ticket || (seen_lsn != 0 && next.lsn >= seen_lsn)) co_return true;
         if (cluster.loop.now() >= until || is_far_behind(cluster, to, from)) break;
-    } while (co_await wait_for_event(client, event_causal, until - cluster.loop.now()));
+    } while (co_await client.wait_for_event(event_causal, until - cluster.loop.now()));
     co_return false;
 }
 

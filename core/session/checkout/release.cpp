@@ -66,35 +66,32 @@ task<> drain(connection_access session, server_link& link)
                         !link.ledger.awaits_sync();
     work.now.stop_sending();
     bool has_ended_copy = false;
-    while (can_continue && (!link.ledger.is_idle() || link.cancels_under_way > 0) &&
-           !client.is_ending) {
-        // The CopyInResponse may arrive after the client has left.
-        if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
-            // If the client has ended the COPY, only a Flush reveals that its Sync is missing.
-            session.home().replies.copy_fail("client disconnected").flush();
-            link.ledger.copy_ended();
-            send_buffered(session.home(), link);
+    const auto is_drained = [&link] {
+        return link.ledger.is_idle() && link.cancels_under_way == 0;
+    };
+    const auto has_ended = [&] {
+        if (!can_continue || is_drained() || client.is_ending) return true;
+        can_continue = !client.is_timed_out();
+        while (can_continue) {
+            // The CopyInResponse may arrive after the client has left.
+            if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
+                // If the client has ended the COPY, only a Flush reveals that its Sync is missing.
+                session.home().replies.copy_fail("client disconnected").flush();
+                link.ledger.copy_ended();
+                send_buffered(session.home(), link);
+            }
+            can_continue = pump_internal(session, link) && !link.ledger.awaits_sync();
+            // With a direct connection, the server would notice the disconnect at its next write.
+            if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
+                work.drained_bytes = 0;
+                session.lease().cancel(link);
+            }
+            if (!link.ledger.is_copying_in() || has_ended_copy) break;
         }
-        can_continue = pump_internal(session, link) && !link.ledger.awaits_sync();
-        // With a direct connection, the server would notice the disconnect at its next write.
-        if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
-            work.drained_bytes = 0;
-            session.lease().cancel(link);
-        }
-        if (!can_continue || (link.ledger.is_idle() && link.cancels_under_way == 0)) break;
-        if (link.ledger.is_copying_in() && !has_ended_copy) continue;
-        client.note(co_await client.wait());
-        if (client.is_timed_out()) can_continue = false;
-    }
+        return !can_continue || is_drained();
+    };
+    co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
     if (!can_continue || !link.ledger.is_idle()) link.residue.add(residue::broken);
-}
-
-/// Cancels the running statement. A busy server does not notice a closed connection, and would
-/// commit.
-task<> cancel_and_wait(client& client, lease& lease, server_link& link)
-{
-    if (link.cancels_under_way == 0) lease.cancel(link);
-    while (link.cancels_under_way > 0) client.note(co_await client.wait());
 }
 
 /// Returns true if a session that has only used standbys leaves its connection to the primary as it
@@ -245,8 +242,11 @@ task<> reset_and_release_connections(connection_access session)
             timeout.start(reset_timeout);
         }
         co_await drain(session, link);
-        if (client.is_stopped && !lease.is_dead(link))
-            co_await cancel_and_wait(client, lease, link);
+        // A busy server does not notice a closed connection, and would commit.
+        if (client.is_stopped && !lease.is_dead(link)) {
+            if (link.cancels_under_way == 0) lease.cancel(link);
+            co_await lease.wait_for_cancels(link);
+        }
         if (!link.ledger.is_idle()) track_unfinished_writes(session, link);
         timeout.stop();
         const bool is_wanted =

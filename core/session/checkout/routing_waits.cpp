@@ -8,7 +8,6 @@
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/failure/refused_statement.hpp"
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
@@ -73,7 +72,8 @@ task<unit_route> wait_to_route(connection_access session, unit& request)
             co_await check_state_for_request(session, route);
             if (has_check_failed_transaction(session)) co_return route;
         } else if (awaits_session_lookup(work)) {
-            client.note(co_await client.wait());
+            co_await client.wait_until([&] { return !awaits_session_lookup(work); },
+                                       {.ends_at = interruption::cancel});
         } else if (must_review_node(session)) {
             co_await review_balanced_node(session);
             start = replay_start = session.home().loop.now();
@@ -89,7 +89,7 @@ task<unit_route> wait_to_route(connection_access session, unit& request)
         } else if (was_causal_waiter) {
             // The transaction's own locks on the standby may be what holds up replay.
             if (work.standby.is_idle()) leave_idle_standby(session);
-            (void)co_await wait_for_event(client, event_causal | event_deferred, left);
+            (void)co_await client.wait_for_event(event_causal | event_deferred, left);
         } else {
             // The request is routed again first, because a standby's new replay LSN may have just
             // arrived.

@@ -75,15 +75,12 @@ void replace_subscription(const client& client, listener_state& listener, subscr
 }
 
 /// Waits until the subscription has left the status `from`, or has received its marker.
-task<> wait_for_subscription(client& client, const subscription& awaited, subscription::status from)
+task<wait_result> wait_for_subscription(client& client, const subscription& awaited,
+                                        subscription::status from)
 {
-    runtime::deadline limit{client.events, event_notification};
-    client.home.loop.arm(limit, listening_wait_limit);
-    while (awaited.state() == from && !awaited.has_marker() && !client.is_over() &&
-           !limit.has_passed()) {
-        client.note(co_await client.wait());
-        client.flush();
-    }
+    return client.wait_until(
+        [&awaited, from] { return awaited.state() != from || awaited.has_marker(); },
+        {.limit = listening_wait_limit});
 }
 
 /// Returns the channels of `link`, or none if they cannot be shared.

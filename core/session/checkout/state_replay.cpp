@@ -249,12 +249,14 @@ task<connection_readiness> replay_state(replay_access session, server_link& link
         const bool has_answered = serves_request ? link.ledger.is_settled() : link.ledger.is_idle();
         return has_answered && link.cancels_under_way == 0;
     };
-    while (!is_free()) {
-        const bool can_continue =
-            serves_request ? pump_replies(session, link) : pump_internal(session, link);
-        if (!can_continue || client.is_over()) co_return connection_readiness::lost;
-        if (is_free()) break;
-        client.note(co_await client.wait());
+    if (!is_free()) {
+        bool is_connected = true;
+        co_await client.wait_until([&] {
+            is_connected =
+                serves_request ? pump_replies(session, link) : pump_internal(session, link);
+            return !is_connected || is_free();
+        });
+        if (!is_connected || client.is_over() || !is_free()) co_return connection_readiness::lost;
     }
     // A connection that has served a part of this request already has the session's state.
     if (serves_request) co_return connection_readiness::ready;

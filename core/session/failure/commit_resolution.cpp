@@ -25,24 +25,19 @@ bool stops_resolving(const client& client)
     return client.is_over() || client.wants_cancel || client.is_timed_out();
 }
 
-task<> pause_resolving(client& client)
-{
-    runtime::deadline pause{client.events, event_pause};
-    client.home.loop.arm(pause, std::chrono::milliseconds{200});
-    while (!stops_resolving(client) && !pause.has_passed()) client.note(co_await client.wait());
-}
-
 /// Runs an internal query. Returns false if it fails, and also at the time limit and at a cancel
 /// request.
 task<bool> query_primary(internal_query_access session, server_link& link, std::string sql)
 {
     session.work().own = {};
     send_internal_query(session.home(), link, sql);
-    while (pump_internal(session, link)) {
-        if (link.ledger.is_idle()) co_return !session.work().own.has_failed;
-        if (stops_resolving(session.client())) break;
-        session.client().note(co_await session.client().wait());
-    }
+    bool is_connected = true;
+    const auto has_ended = [&] {
+        is_connected = pump_internal(session, link);
+        return !is_connected || link.ledger.is_idle();
+    };
+    co_await session.client().wait_until(has_ended, {.ends_at = interruption::cancel});
+    if (is_connected && link.ledger.is_idle()) co_return !session.work().own.has_failed;
     link.residue.add(residue::broken);
     co_return false;
 }
@@ -178,7 +173,8 @@ task<commit_finding> resolve_on_primary(connection_access session, primary_run b
         while (found.outcome == commit_outcome::in_progress && !link->is_broken() &&
                !stops_resolving(client)) {
             found = co_await query_commit_outcome(session, *link, before);
-            if (found.outcome == commit_outcome::in_progress) co_await pause_resolving(client);
+            if (found.outcome == commit_outcome::in_progress)
+                co_await client.sleep(std::chrono::milliseconds{200}, interruption::cancel);
         }
         if (found.outcome == commit_outcome::committed &&
             !co_await complete_request(session, *link, pending_replies))

@@ -118,14 +118,8 @@ task<bool> wait_until_gone(client& client, lease& lease, int node, clock::durati
         return !view.is_valid(node) || lease.rejects_connections(node) ||
                view.nodes[static_cast<std::size_t>(node)].is_doubtful;
     };
-    runtime::deadline pause{client.events, event_pause};
-    client.home.loop.arm(pause, limit);
-    lease.waits_for_view = true;
-    while (!is_down() && !client.is_over() && !pause.has_passed())
-        client.note(co_await client.wait());
-    lease.waits_for_view = false;
-
-    co_return is_down();
+    co_return co_await client.wait_until(is_down, {.limit = limit, .watches_view = true}) ==
+        wait_result::done;
 }
 
 }  // namespace
@@ -288,8 +282,11 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
             }
             co_return true;
         }
-        while (is_answered_already(client, session.stream(), work, link) && !client.is_over())
-            client.note(co_await client.wait());
+        co_await client.wait_until(
+            [&] {
+                return client.is_gone || !is_answered_already(client, session.stream(), work, link);
+            },
+            {.ends_at = interruption::termination});
         if (client.is_over()) co_return false;
     }
     lost_commit lost{link, lost_at};

@@ -30,7 +30,7 @@ runtime::task<> abort_queued(connection_access session, server_link& link)
     (void)::setsockopt(link.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
     link.transport.close();
     if (cancels && !session.lease().is_dead(link)) session.lease().cancel_now(link);
-    while (link.cancels_under_way > 0) client.note(co_await client.wait());
+    co_await session.lease().wait_for_cancels(link);
     drop_connection(client, session.lease(), session.work(), link);
 }
 
@@ -45,19 +45,20 @@ runtime::task<> abandon_pipeline(connection_access session)
     auto* const link = session.lease().connection_to(work.pipeline->node());
     if (!link) co_return;
     if (!transaction.is_in_request()) transaction.enter_request(work.pipeline->main_node());
-    while (has_queued(work) && has_unanswered_writes(session, *link) && !client.is_ending &&
-           !link->is_broken() && work.drained_bytes <= discarded_bytes_max &&
-           pump_internal(session, *link)) {
-        if (!link->ledger.is_idle()) {
-            client.note(co_await client.wait());
-            continue;
+    const auto has_ended = [&] {
+        while (has_queued(work) && has_unanswered_writes(session, *link) && !client.is_ending &&
+               !link->is_broken() && work.drained_bytes <= discarded_bytes_max &&
+               pump_internal(session, *link)) {
+            if (!link->ledger.is_idle()) return false;
+            transaction.exit_request();
+            work.timer.discard();
+            (void)resume_queued(session, *link);
+            work.retry_buffer.forget();
+            apply_saved_replies(session, *link);
         }
-        transaction.exit_request();
-        work.timer.discard();
-        (void)resume_queued(session, *link);
-        work.retry_buffer.forget();
-        apply_saved_replies(session, *link);
-    }
+        return true;
+    };
+    co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
     if (has_queued(work)) co_await abort_queued(session, *link);
     transaction.exit_request();
 }

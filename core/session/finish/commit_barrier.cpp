@@ -40,20 +40,24 @@ task<bool> run_barrier(failure_access session, server_link& link, std::chrono::s
 {
     auto& client = session.client();
     auto& own = session.work().own;
-    while (link.cancels_under_way > 0 && !client.is_ending) client.note(co_await client.wait());
+    co_await session.lease().wait_for_cancels(link, interruption::termination);
     own.has_failed = own.was_wait_canceled = false;
     send_internal_query(session.home(), link, as_transaction(barrier_sql, link));
     runtime::deadline pause{client.events, event_pause};
     client.home.loop.arm(pause, limit);
-    while (!client.is_ending && pump_internal(session, link)) {
-        if (link.ledger.is_idle()) co_return !own.has_failed && !own.was_wait_canceled;
+    bool is_connected = true;
+    const auto has_ended = [&] {
+        is_connected = !client.is_ending && pump_internal(session, link);
+        if (!is_connected || link.ledger.is_idle()) return true;
         // Closing the connection would leave the server process waiting.
         if (std::exchange(client.wants_cancel, false) || pause.has_passed()) {
             if (link.cancels_under_way == 0) session.lease().cancel(link);
             client.home.loop.arm(pause, barrier_timeout);
         }
-        client.note(co_await client.wait());
-    }
+        return false;
+    };
+    co_await client.wait_until(has_ended, {.ends_at = interruption::none});
+    if (is_connected) co_return !own.has_failed && !own.was_wait_canceled;
     link.residue.add(residue::broken);
     co_return false;
 }

@@ -32,12 +32,9 @@ task<> wait_for_signal(internal_query_access session, server_link* link,
 {
     auto& client = session.client();
     const auto& signal = sent.signal;
-    runtime::deadline pause{client.events, event_pause};
-    while (!client.is_over() && !limit.has_passed()) {
-        if (!sent.receipt->is_answered) {
-            client.note(co_await client.wait());
-            continue;
-        }
+    for (;;) {
+        co_await client.wait_until([&] { return sent.receipt->is_answered || limit.has_passed(); });
+        if (client.is_over() || limit.has_passed() || !sent.receipt->is_answered) break;
         const auto& target = sent.receipt->session;
         if (!target || (!signal.terminates && !target->is_canceling)) break;
         // In a transaction, a failure of the query would abort the client's work.
@@ -46,8 +43,7 @@ task<> wait_for_signal(internal_query_access session, server_link* link,
                 co_await terminate_process(session, *link, pid, signal.timeout);
             link = nullptr;
         }
-        session.home().loop.arm(pause, signal_poll_interval);
-        while (!pause.has_passed()) client.note(co_await client.wait());
+        co_await client.sleep(signal_poll_interval, interruption::none);
         sent.receipt = ask_session(session.home().services, client.identity(), signal.target.key);
     }
 }

@@ -5,7 +5,6 @@
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
 #include "core/session/analyze/verdicts.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
 
 #include <algorithm>
 #include <optional>
@@ -132,7 +131,7 @@ runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
         cluster.causal.hurry(ticket);
         cluster.add_causal_waiter(client.id);
         if (!is_pending()) break;
-        if (!co_await wait_for_event(client, event_causal, until - loop.now())) break;
+        if (!co_await client.wait_for_event(event_causal, until - loop.now())) break;
     }
 }
 
@@ -251,7 +250,7 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
         cluster.add_causal_waiter(client.id);
         if (cluster.causal.has_replayed(recorded->node(), ticket)) recorded->awaited_ticket.reset();
         if (!recorded->awaited_ticket || loop.now() >= until) break;
-    } while (co_await wait_for_event(client, event_causal, until - loop.now()));
+    } while (co_await client.wait_for_event(event_causal, until - loop.now()));
     admission.end_wait(until - loop.now());
     if (recorded->awaited_ticket) co_return;
     auto& replayed = cluster.cache->replayed_ticket(loop.index(), recorded->node());

@@ -4,7 +4,6 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/parts/connections.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/worker/session_census.hpp"
@@ -57,18 +56,13 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const lease&
 
 /// Waits briefly until the status of all nodes is certain. Scripts stop a server and query its
 /// status at once; in Pgpool-II the querying session has detected the failure itself.
-task<> wait_for_node_status(client& client, lease& lease)
+task<> wait_for_node_status(client& client)
 {
-    auto& home = client.home;
     for (const auto& node : client.cluster().view->nodes) {
         if (node.is_doubtful) client.cluster().request_health_check(node.id);
     }
-    runtime::deadline pause{client.events, event_pause};
-    home.loop.arm(pause, node_status_wait);
-    lease.waits_for_view = true;
-    while (!client.cluster().view->is_settled() && !client.is_over() && !pause.has_passed())
-        client.note(co_await client.wait());
-    lease.waits_for_view = false;
+    co_await client.wait_until([&] { return client.cluster().view->is_settled(); },
+                               {.limit = node_status_wait, .watches_view = true});
 }
 
 }  // namespace
@@ -77,7 +71,7 @@ task<> yield_to_other_sessions(client& client)
 {
     constexpr std::uint32_t interrupts = event_end | event_stop | event_finish | event_cancel;
     client.events.yield(0);
-    const auto events = co_await client.wait();
+    const auto events = co_await client.next_events();
     client.note(events & interrupts);
     client.events.raise(events & ~interrupts);  // for the session's next wait
 }
@@ -89,7 +83,7 @@ task<command_error> collect_for_command(local_answer_access session, census& sna
     const auto& services = home.services;
     const auto& command = session.work().facts->first();
     if (command.kind == statement_kind::pool_show && !session.cluster().view->is_settled())
-        co_await wait_for_node_status(client, session.lease());
+        co_await wait_for_node_status(client);
     const auto scope = services.commands.census_for(command);
     if (scope == census_scope::none) co_return std::nullopt;
 
@@ -98,12 +92,8 @@ task<command_error> collect_for_command(local_answer_access session, census& sna
                         [id](session_home& worker) { worker.wake(id, event_session_list); });
     };
     const auto collector = start_census(services, wake, scope);
-    const scoped_timeout timeout{client, census_wait_limit};
-    while (!collector->is_complete() && !client.is_over() && !client.wants_cancel &&
-           !client.is_timed_out()) {
-        client.note(co_await client.wait());
-        client.flush();
-    }
+    co_await client.wait_until([&] { return collector->is_complete(); },
+                               {.ends_at = interruption::cancel, .limit = census_wait_limit});
     if (!collector->is_complete()) {
         co_return protocol::pg_error{.sqlstate = "58000",
                                      .message = "could not collect the session list"};

@@ -122,6 +122,29 @@ void client::note(std::uint32_t event_bits)
     }
 }
 
+std::optional<wait_result> client::find_interruption(interruption ends_at) const
+{
+    if (ends_at >= interruption::termination && is_ending) return wait_result::ended;
+    if (ends_at < interruption::disconnection) return std::nullopt;
+    if (is_gone) return wait_result::ended;
+    if (ends_at == interruption::cancel && wants_cancel) return wait_result::canceled;
+    return is_timed_out() && !is_idle_limit_ ? std::optional{wait_result::timed_out} : std::nullopt;
+}
+
+runtime::task<bool> client::sleep(clock::duration length, interruption ends_at)
+{
+    co_await wait_until([] { return false; }, {.ends_at = ends_at, .limit = length});
+    co_return !find_interruption(ends_at);
+}
+
+runtime::task<bool> client::wait_for_event(std::uint32_t event, clock::duration limit)
+{
+    co_return co_await wait_until(
+        [event](std::uint32_t event_bits) { return (event_bits & event) != 0; },
+        {.ends_at = interruption::cancel,
+         .limit = std::chrono::ceil<std::chrono::milliseconds>(limit)}) == wait_result::done;
+}
+
 void client::terminate()
 {
     is_ending = true;

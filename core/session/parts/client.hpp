@@ -11,6 +11,7 @@
 #include "core/runtime/loop/task.hpp"
 #include "core/runtime/net/transport.hpp"
 #include "core/session/parts/input_buffer.hpp"
+#include "core/session/parts/wait.hpp"
 #include "core/session/request/session_limits.hpp"
 #include "core/session/worker/cluster_context.hpp"
 #include "core/session/worker/hosted_session.hpp"
@@ -22,6 +23,7 @@
 #include "routing/sql/fact_cache.hpp"
 
 #include <array>
+#include <concepts>
 #include <cstdint>
 #include <memory>
 #include <source_location>
@@ -157,8 +159,19 @@ public:
     /// Changes the activity under which the statistics count the session.
     void note_activity(session_activity activity);
 
-    /// `co_await wait()` suspends the session and returns the session_event bits that woke it.
-    runtime::event_set& wait()
+    /// Waits until `is_met` returns true, and meanwhile reads from and writes to the client. It is
+    /// called at once and after each event, with the session_event bits if it takes an argument.
+    template <class Condition>
+    runtime::task<wait_result> wait_until(Condition is_met, wait_options options = {});
+    /// Returns true if the whole time has passed.
+    runtime::task<bool> sleep(clock::duration length, interruption ends_at);
+    /// Waits for an event before the current request is sent. Returns false if it has not come.
+    runtime::task<bool> wait_for_event(std::uint32_t event, clock::duration limit);
+    /// Returns true if a change of the cluster's state must wake the session.
+    bool is_watching_view() const { return is_watching_view_; }
+    /// For an event loop: `co_await next_events()` returns session_event bits, to be passed to
+    /// note().
+    runtime::event_set& next_events()
     {
         // Other sessions run meanwhile, and would send these bytes to their own clients.
         always_assert(home.replies.is_empty());
@@ -275,6 +288,7 @@ private:
     friend class idle_time;
 
     [[gnu::noinline]] bool write_output();
+    std::optional<wait_result> find_interruption(interruption ends_at) const;
 
     struct application_names {
         std::string at_start;
@@ -298,6 +312,8 @@ private:
     session_activity activity_ = session_activity::logging_in;  // as counted in the statistics
     std::array<char, 5> sqlstate_{};
     bool is_batching_ = false;
+    bool is_watching_view_ = false;
+    bool is_idle_limit_ = false;                 // timeout_ belongs to idle_time, and ends no wait
     cluster_context* cluster_ = nullptr;         // null before the startup message
     std::unique_ptr<application_names> names_;   // null if both equal the pool's application_name
     std::unique_ptr<std::string> held_notices_;  // null if no notice is waiting
@@ -306,5 +322,28 @@ private:
     mutable database_catalog* catalog_ = nullptr;  // null until first used
     runtime::deadline timeout_;
 };
+
+template <class Condition>
+runtime::task<wait_result> client::wait_until(Condition is_met, wait_options options)
+{
+    runtime::deadline limit{events, event_pause};
+    runtime::deadline poll{events, event_pause};
+    if (options.limit) home.loop.arm(limit, *options.limit);
+    for (std::uint32_t event_bits = 0;;) {
+        if constexpr (std::invocable<Condition, std::uint32_t>) {
+            if (is_met(event_bits)) co_return wait_result::done;
+        } else if (is_met()) {
+            co_return wait_result::done;
+        }
+        if (const auto cause = find_interruption(options.ends_at)) co_return *cause;
+        if (limit.has_passed()) co_return wait_result::timed_out;
+        if (options.poll_period && !poll.is_armed()) home.loop.arm(poll, *options.poll_period);
+        is_watching_view_ = options.watches_view;
+        event_bits = co_await next_events();
+        is_watching_view_ = false;
+        note(event_bits);
+        flush();
+    }
+}
 
 }  // namespace pgtorii::core

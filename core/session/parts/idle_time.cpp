@@ -8,7 +8,9 @@ void idle_time::start(bool is_open)
 {
     since_ = client_.home.loop.now();
     const auto limit = idle_limit_of(*client_.settings, is_open);
-    if (limit.what != idle_limit::kind::none) client_.home.loop.arm(client_.timeout_, limit.length);
+    if (limit.what == idle_limit::kind::none) return;
+    client_.home.loop.arm(client_.timeout_, limit.length);
+    client_.is_idle_limit_ = true;
 }
 
 void idle_time::stop()

@@ -98,7 +98,6 @@ task<std::unique_ptr<server_link>> lease::make_connection(int node)
 {
     const auto limit = client_.settings->query_wait_timeout;
     const auto until = limit.count() > 0 ? cluster_->loop.now() + limit : clock::time_point::max();
-    runtime::deadline pause{client_.events, event_pause};
     for (;;) {
         auto new_connection = cluster_->links.make(client_.pool, node);
         const bool has_fallback =
@@ -108,8 +107,7 @@ task<std::unique_ptr<server_link>> lease::make_connection(int node)
             client_.is_timed_out() || cluster_->loop.now() >= until)
             co_return new_connection;
         cluster_->recall_idle();
-        cluster_->loop.arm(pause, std::chrono::milliseconds{10});
-        while (!pause.has_passed()) client_.note(co_await client_.wait());
+        co_await client_.sleep(std::chrono::milliseconds{10}, interruption::none);
     }
 }
 
@@ -297,7 +295,7 @@ task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay
             outcome.what = opening::outcome::abandoned;
             co_return outcome;
         }
-        client_.note(co_await client_.wait());
+        client_.note(co_await client_.next_events());
         client_.flush();
         if (must_abandon(link, outcome)) co_return outcome;
         if (connect_deadline.has_passed()) {

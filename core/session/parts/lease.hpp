@@ -171,6 +171,13 @@ public:
     void cancel(server_link& link);
     /// Sends a cancel request even if no reply is outstanding.
     void cancel_now(server_link& link);
+    /// Waits until the cancel requests for `link` have reached its server.
+    runtime::task<wait_result> wait_for_cancels(const server_link& link,
+                                                interruption ends_at = interruption::none)
+    {
+        return client_.wait_until([&link] { return link.cancels_under_way == 0; },
+                                  {.ends_at = ends_at});
+    }
     /// Drops the cancel requests that have completed.
     void remove_finished_cancels();
     /// Returns true if the control plane sees the server as down, or a reload has removed it.
@@ -234,9 +241,7 @@ public:
     /// Returns true if the node is the primary, and is unused only for lack of a watchdog quorum.
     /// It may still authenticate a client, which can then run SHOW commands.
     bool is_for_logins_only(int node) const;
-    /// If set, a change of the cluster's state wakes the session even if its connections are
-    /// unaffected.
-    bool waits_for_view = false;
+
     /// Returns true if PAUSE blocks the session. A session that holds connections continues, and
     /// PAUSE waits for it.
     bool is_blocked_by_pause() const { return cluster_->paused && links.empty() && is_paused(); }

@@ -30,24 +30,23 @@ void lease::avoid(int node)
 task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> stop_condition)
 {
     bool is_found = false;
-    runtime::deadline pause{client_.events, event_pause};
-    waits_for_view = true;
-    while (!client_.is_over() && !client_.wants_cancel && !client_.is_timed_out()) {
+    auto retry_at = cluster_->loop.now() + primary_retry_pause;
+    const auto is_decided = [&] {
+        if (client_.is_over() || client_.wants_cancel || client_.is_timed_out()) return true;
+        const auto now = cluster_->loop.now();
+        if (now >= retry_at && rare_) rare_->avoided.clear();
+        if (now >= retry_at) retry_at += primary_retry_pause;
         const auto node = cluster_->view->primary;
         // A primary that is shutting down still serves on the connections that it has.
         is_found = node >= 0 && !avoids(node) &&
                    (!rejects_connections(node) ||
                     (client_.is_logged_in && cluster_->links.has_parked(*client_.pool, node)));
         is_found = is_found || (stop_condition && stop_condition());
-        if (is_found || cluster_->loop.now() >= until) break;
-        if (until != clock::time_point::max() && cluster_->loop.now() >= outage_wait_end()) break;
-        if (!pause.is_armed()) cluster_->loop.arm(pause, primary_retry_pause);
-        client_.note(co_await client_.wait());
-        client_.flush();
-        if (pause.has_passed() && rare_) rare_->avoided.clear();
-    }
-    waits_for_view = false;
-
+        return is_found || now >= until ||
+               (until != clock::time_point::max() && now >= outage_wait_end());
+    };
+    co_await client_.wait_until(is_decided,
+                                {.poll_period = primary_retry_pause, .watches_view = true});
     co_return is_found;
 }
 
@@ -72,31 +71,25 @@ bool lease::is_paused() const
 
 task<> lease::wait_for_resume()
 {
-    waits_for_view = true;
     rare().paused_since = cluster_->loop.now();
-    while (is_blocked_by_pause() && !client_.is_over() && !client_.wants_cancel) {
-        client_.note(co_await client_.wait());
-        client_.flush();
-    }
+    co_await client_.wait_until([this] { return !is_blocked_by_pause(); },
+                                {.ends_at = interruption::cancel, .watches_view = true});
     rare().paused_since = {};
-    waits_for_view = false;
 }
 
 /// Idle connections that the session cannot use may have exhausted max_connections or a CONNECTION
 /// LIMIT. Returns true if one was closed.
 runtime::task<bool> lease::close_idle_on_server(int node)
 {
-    runtime::deadline pause{client_.events, event_pause};
     cluster_->recall_idle();
-    cluster_->loop.arm(pause, std::chrono::milliseconds{10});
-    while (!pause.has_passed()) client_.note(co_await client_.wait());
+    co_await client_.sleep(std::chrono::milliseconds{10}, interruption::none);
     // A login without cached startup parameters needs a new connection.
     const bool includes_own =
         !client_.is_logged_in && !cluster_->links.welcome_of(*client_.pool, {});
     if (client_.is_over() || !cluster_->links.close_idle_for(*client_.pool, node, includes_own))
         co_return false;
-    cluster_->loop.arm(pause, std::chrono::milliseconds{100});  // lets the backend exit
-    while (!pause.has_passed()) client_.note(co_await client_.wait());
+    co_await client_.sleep(std::chrono::milliseconds{100},
+                           interruption::none);  // lets the backend exit
     co_return !client_.is_over() && !client_.is_timed_out();
 }
 

@@ -147,21 +147,18 @@ task<lease::pool_slot_outcome> lease::wait_for_pool_slot(int server, bool may_no
         return server != primary_budget &&
                (view.primary != primary || !view.is_valid(server) || view.leaving == server);
     };
-    waits_for_view = server != primary_budget;
     bool is_decided = false;
-    while (!is_decided && !client_.is_over() && !client_.wants_cancel && !client_.is_timed_out() &&
-           !is_withdrawn()) {
-        const auto events = co_await client_.wait();
+    const auto has_ended = [&](std::uint32_t events) {
         // The event may be left over from an earlier wait that was abandoned.
         if (events & event_pool_slot) is_decided = !cluster_->links.is_queued(*waiting_);
-        client_.note(events);
         if (pause.has_passed() && !is_decided) {
             pause.disarm();
             send_wait_notice();
         }
-        client_.flush();
-    }
-    waits_for_view = false;
+        return is_decided || is_withdrawn();
+    };
+    co_await client_.wait_until(
+        has_ended, {.ends_at = interruption::cancel, .watches_view = server != primary_budget});
     count_wait();
     const auto outcome = leave_queue();
     // If the client has just disconnected, the session ends and passes the pool slot to the next
@@ -183,12 +180,11 @@ task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
                 ++*answered;
                 owner.loop.post([&owner, session] { owner.wake(session, event_pool_slot); });
             });
-        while ((*answered < recall_count || pause.is_armed()) &&
-               cluster_->links.is_queued(*waiting_) && !client_.is_over() &&
-               !client_.wants_cancel) {
-            client_.note(co_await client_.wait());
-            client_.flush();
-        }
+        const auto has_ended = [&] {
+            return (*answered >= recall_count && !pause.is_armed()) ||
+                   !cluster_->links.is_queued(*waiting_);
+        };
+        co_await client_.wait_until(has_ended, {.ends_at = interruption::cancel});
         if (max_wait > clock::duration{}) count_wait();
     }
     co_return leave_queue() == pool_slot_outcome::taken;

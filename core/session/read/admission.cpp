@@ -38,16 +38,15 @@ task<> wait_for_memory(client& client, std::size_t buffer_bytes)
     const auto limit = request_memory::limit(*client.settings);
     auto release_count = request_memory::release_count();
     auto released_at = loop.now();
-    runtime::deadline pause{client.events, event_pause};
-    while (!client.is_over() && loop.now() < std::min(until, released_at + stall_limit)) {
-        // One request may be larger than the half that is left.
-        const auto used = request_memory::used();
-        if (used + request_memory::cost_of(buffer_bytes) <= limit || used <= limit / 2) break;
-        loop.arm(pause, memory_poll);
-        client.note(co_await client.wait());
+    const auto may_read = [&] {
         const auto count = request_memory::release_count();
         if (std::exchange(release_count, count) != count) released_at = loop.now();
-    }
+        // One request may be larger than the half that is left.
+        const auto used = request_memory::used();
+        return used + request_memory::cost_of(buffer_bytes) <= limit || used <= limit / 2 ||
+               loop.now() >= std::min(until, released_at + stall_limit);
+    };
+    co_await client.wait_until(may_read, {.poll_period = memory_poll});
 }
 
 }  // namespace

@@ -106,7 +106,7 @@ task<> wait_for_rest(idle_access session, std::chrono::milliseconds limit)
     auto& client = session.client();
     runtime::deadline pause{client.events, event_pause};
     session.home().loop.arm(pause, limit);
-    const auto events = co_await client.wait();
+    const auto events = co_await client.next_events();
     client.note(events);
     note_idle(client, session.lease(), session.idle_time(), events);
     session.stream().note_client_pause(pause.has_passed() && (events & event_client_in) == 0);

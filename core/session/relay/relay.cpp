@@ -128,7 +128,7 @@ task<> relay_segment(session_state& session, relay_state& state)
         co_await wait_for_rest(session);
         end_wait(session, state);
     } else {
-        take_relay_events(session, state, co_await client.wait());
+        take_relay_events(session, state, co_await client.next_events());
     }
 }
 

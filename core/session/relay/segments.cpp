@@ -35,17 +35,17 @@ task<bool> await_segment_replies(connection_access session, server_link& link)
     if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
     send_flush(session.home(), session.work(), link);
     bool can_continue = true;
-    for (;;) {
-        can_continue = pump_replies(session, link) && !client.is_over();
-        if (!can_continue || link.ledger.is_settled() || link.ledger.is_skipping()) break;
-        // A COPY has begun, and the server waits for the client's next message.
-        if (session.work().now.is_streaming()) co_return false;
-        client.note(co_await client.wait());
+    const auto has_ended = [&] {
         if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
-    }
+        can_continue = pump_replies(session, link) && !client.is_over();
+        // After a CopyInResponse, the server waits for the client's next message.
+        return !can_continue || link.ledger.is_settled() || link.ledger.is_skipping() ||
+               session.work().now.is_streaming();
+    };
+    co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
     // The caller's next pump() detects the loss.
     if (!can_continue && !client.is_over()) link.residue.add(residue::lost);
-    co_return can_continue && !link.ledger.is_skipping();
+    co_return can_continue&& link.ledger.is_settled() && !link.ledger.is_skipping();
 }
 
 /// Returns a connection for a part of a request that must go to another node. Returns null if the

@@ -18,9 +18,8 @@ task<bool> finish_internal(internal_query_access session, server_link& link, que
     own.error.reset();
     const auto began = client.home.loop.now();
     std::optional<runtime::deadline> grace;
-    bool can_continue = pump_internal(session, link);
-    while (can_continue && !link.ledger.is_idle()) {
-        client.note(co_await client.wait());
+    bool can_continue = true;
+    const auto has_ended = [&] {
         // If the client has disconnected, give the query another second, so that the server
         // connection stays reusable.
         if (client.is_served && client.is_gone && !grace)
@@ -28,8 +27,11 @@ task<bool> finish_internal(internal_query_access session, server_link& link, que
                                  std::chrono::seconds{1});
         const bool is_late =
             client.is_served ? grace && grace->has_passed() : client.is_timed_out();
-        can_continue = !client.is_ending && !is_late && pump_internal(session, link);
-    }
+        can_continue = !is_late && pump_internal(session, link);
+        return !can_continue || link.ledger.is_idle();
+    };
+    co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
+    can_continue = can_continue && link.ledger.is_idle();
     if (!can_continue) link.residue.add(residue::broken);
     session.cluster().counters.count_internal(purpose, client.home.loop.now() - began);
     co_return can_continue && !own.has_failed;

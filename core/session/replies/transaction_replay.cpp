@@ -25,13 +25,11 @@ task<bool> confirm_facts(replay_access session)
         co_return true;
     constexpr std::chrono::seconds limit{10};
     const auto began = clock::now();
-    runtime::deadline pause{client.events, event_pause};
     while (catalog.last_check() < began) {
         if (client.is_over() || client.wants_cancel || clock::now() > began + limit)
             co_return false;
-        const bool is_requested = request_catalog_check(session);
-        client.home.loop.arm(pause, std::chrono::milliseconds{is_requested ? 1000 : 100});
-        client.note(co_await client.wait());
+        const std::chrono::milliseconds pause{request_catalog_check(session) ? 1000 : 100};
+        (void)co_await client.wait_for_event(event_catalog, pause);
     }
     co_return catalog.is_unchanged_since(session.work().transaction_began);
 }

@@ -24,7 +24,7 @@ runtime::task<bool> cancel_locally(client& client, const protocol::startup_resul
             worker.wake(owner->session, event_cancel);
         deliver(true);
     });
-    while (!done.is_there()) client.note(co_await client.wait());
+    co_await client.wait_until([&] { return done.is_there(); }, {.ends_at = interruption::none});
     co_return true;
 }
 
@@ -41,11 +41,10 @@ runtime::task<cancel_outcome> cancel_at_peers(client& client,
                     .client_host = client.peer_host,
                     .is_encrypted = client.socket.tls() != nullptr,
                     .deliver = outcome.deliver()});
-    while (!outcome.is_there()) {
-        if (client.is_ending)
-            co_return cancel_outcome{cancel_result::failed, "pgtorii is shutting down"};
-        client.note(co_await client.wait());
-    }
+    co_await client.wait_until([&] { return outcome.is_there(); },
+                               {.ends_at = interruption::termination});
+    if (!outcome.is_there())
+        co_return cancel_outcome{cancel_result::failed, "pgtorii is shutting down"};
     co_return outcome.take();
 }
 

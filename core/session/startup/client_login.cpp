@@ -185,12 +185,7 @@ task<> client_login::resolve_peer_name()
         },
         client_.peer_host);
     if (!is_taken) co_return;
-    runtime::deadline pause{client_.events, event_pause};
-    home_.loop.arm(pause, patience);
-    while (!name.is_there() && !pause.has_passed() && !client_.is_over() &&
-           !client_.is_timed_out()) {
-        client_.note(co_await client_.wait());
-    }
+    co_await client_.wait_until([&] { return name.is_there(); }, {.limit = patience});
     if (!name.is_there()) co_return;
     auto found = name.take();
     if (!found.empty())

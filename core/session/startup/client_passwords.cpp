@@ -23,11 +23,7 @@ constexpr std::chrono::seconds relay_timeout{1};
 
 task<> client_login::pause_login(clock::duration length)
 {
-    if (length.count() <= 0) co_return;
-    runtime::deadline pause{client_.events, event_pause};
-    home_.loop.arm(pause, length);
-    while (!pause.has_passed() && !client_.is_over() && !client_.is_timed_out())
-        client_.note(co_await client_.wait());
+    if (length.count() > 0) co_await client_.sleep(length, interruption::disconnection);
 }
 
 /// Rejects a login. `log_detail` appears only in the log. A wrong password is reported after
@@ -59,7 +55,7 @@ void client_login::refuse_answer(const protocol::pg_error& error)
 task<bool> client_login::wait_for_login_step()
 {
     client_.flush();
-    if (!client_.is_over() && !client_.is_timed_out()) client_.note(co_await client_.wait());
+    if (!client_.is_over() && !client_.is_timed_out()) client_.note(co_await client_.next_events());
     if (client_.is_timed_out() && !client_.is_over())
         client_.send_fatal(protocol::authentication_late());
     co_return !client_.is_over() && !client_.is_timed_out();

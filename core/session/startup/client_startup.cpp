@@ -64,7 +64,7 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
             if (client_.is_timed_out() || client_.is_over())
                 co_return false;  // silently, as PostgreSQL
             wait_.continue_step();
-            client_.note(co_await client_.wait());
+            client_.note(co_await client_.next_events());
             continue;
         case kind::ssl_request:
             client_.input.consume(packet.consumed);
@@ -188,7 +188,7 @@ task<bool> client_login::encrypt(protocol::startup_parser& parser, bool is_direc
         if (*reached == runtime::handshake::done) break;
         wait_.continue_step();
         // What comes is the handshake's: note() must not read it.
-        client_.note(co_await client_.wait() & ~std::uint32_t{event_client_in});
+        client_.note(co_await client_.next_events() & ~std::uint32_t{event_client_in});
         if (client_.is_timed_out() || client_.is_over()) co_return false;
     }
     wait_.end_step();

@@ -17,7 +17,7 @@ runtime::task<bool> await_header_bytes(client& client, client_wait& wait)
 {
     if (client.is_timed_out() || client.is_over()) co_return false;
     wait.continue_step();
-    client.note(co_await client.wait());
+    client.note(co_await client.next_events());
     co_return true;
 }
 

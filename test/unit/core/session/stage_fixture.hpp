@@ -191,7 +191,7 @@ private:
             if (auto detour = core::relay(session, relayed, request))
                 co_await detour;
             else if (relayed.is_running())
-                take_relay_events(session, relayed, co_await session.client.wait());
+                take_relay_events(session, relayed, co_await session.client.next_events());
         }
     }
 

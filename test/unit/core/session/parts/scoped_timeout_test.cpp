@@ -35,7 +35,7 @@ TEST_CASE_METHOD(stage_fixture,
 TEST_CASE_METHOD(stage_fixture,
                  "A limited wait succeeds only by its own event, and leaves no timer behind")
 {
-    auto wait = start(wait_for_event(session.client, event_catalog, std::chrono::seconds{1}));
+    auto wait = start(session.client.wait_for_event(event_catalog, std::chrono::seconds{1}));
     send_from(client, query(a_read));
     REQUIRE_FALSE(wait.is_done());
     bool has_come = false;
