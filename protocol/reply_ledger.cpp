@@ -37,7 +37,7 @@ step misfit()
 
 }  // namespace
 
-bool reply_ledger::expect(expected_kind kind, std::uint32_t tag, bool swallow)
+bool reply_ledger::expect(expected_kind kind, std::uint32_t tag, consumer who)
 {
     if (skipping_ && kind != expected_kind::sync) return false;
     if (size_ == entries_.size()) grow();
@@ -45,7 +45,7 @@ bool reply_ledger::expect(expected_kind kind, std::uint32_t tag, bool swallow)
     added = entry{};
     added.tag = tag;
     added.kind = kind;
-    added.swallow = swallow;
+    added.consumer = who;
     ++size_;
     skipping_ = false;
     unit_open_ = is_extended(kind);
@@ -82,7 +82,7 @@ bool reply_ledger::may_have_ignored_syncs() const
 bool reply_ledger::owes_client_results() const
 {
     for (std::size_t index = 0; index != size_; ++index) {
-        if (!at(index).swallow && at(index).kind != expected_kind::sync) return true;
+        if (!is_internal(at(index).consumer) && at(index).kind != expected_kind::sync) return true;
     }
     return false;
 }

@@ -22,6 +22,23 @@ enum class expected_kind : std::uint8_t {
     function_call,
 };
 
+/// Who receives the replies to a message. Only the first two are messages of the client.
+enum class consumer : std::uint8_t {
+    client,
+    converted_query,   ///< The extended messages into which pgtorii has converted a Query.
+    internal,          ///< pgtorii, which also takes the errors.
+    replay,            ///< Nobody: it restores state for a client's message, which gets the errors.
+    prelude,           ///< Nobody: a deferred BEGIN or a reset. An error loses the connection.
+    commit_mark,       ///< The transaction ID query of resolve_commits. The client gets its errors.
+    counter_baseline,  ///< The counters of catalog writes, read before a client's request.
+    lost_commit,       ///< It fails in place of a lost transaction's COMMIT; the client learns why.
+};
+
+constexpr bool is_internal(consumer who)
+{
+    return who >= consumer::internal;
+}
+
 enum class verdict : std::uint8_t {
     forward,  ///< Belongs to the client.
     swallow,  ///< Answers something that we sent for ourselves.
@@ -38,6 +55,7 @@ struct step {
     /// The expectation that this message belongs to; not set for asynchronous messages while
     /// nothing is expected.
     expected_kind kind = expected_kind::query;
+    protocol::consumer consumer = protocol::consumer::client;
     std::uint32_t tag = 0;
     /// So many expectations behind it are over too, without any answer: see reply_ledger::skipped.
     std::uint32_t skipped = 0;
@@ -65,13 +83,13 @@ public:
         /// CopyDone and CopyFail that were sent after this message and before the next one.
         std::uint16_t copy_end_count = 0;
         expected_kind kind = expected_kind::query;
-        bool swallow = false;
+        protocol::consumer consumer = protocol::consumer::client;
     };
     static_assert(sizeof(entry) == 8);
 
     /// A message was sent. False: nothing was noted, since the server skips it (an error has been
     /// received, and no Sync sent since).
-    bool expect(expected_kind kind, std::uint32_t tag = 0, bool swallow = false);
+    bool expect(expected_kind kind, std::uint32_t tag = 0, consumer who = consumer::client);
 
     /// A CopyDone or CopyFail was sent.
     void copy_ended();
@@ -171,9 +189,10 @@ private:
     {
         const entry& oldest = entries_[head_];
         step made;
-        made.what = oldest.swallow ? verdict::swallow : verdict::forward;
+        made.swallowed = is_internal(oldest.consumer);
+        made.what = made.swallowed ? verdict::swallow : verdict::forward;
         made.completes = completes;
-        made.swallowed = oldest.swallow;
+        made.consumer = oldest.consumer;
         made.kind = oldest.kind;
         made.tag = oldest.tag;
         return made;

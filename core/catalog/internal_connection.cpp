@@ -124,7 +124,7 @@ void internal_connection::query(std::string_view sql, std::uint32_t tag)
 {
     out_.query(sql);
     link_->statements.erase(std::string{});
-    link_->ledger.expect(protocol::expected_kind::query, tag, true);
+    link_->ledger.expect(protocol::expected_kind::query, tag, protocol::consumer::internal);
 }
 
 void internal_connection::execute(const std::string& name, std::string_view sql,
@@ -134,20 +134,20 @@ void internal_connection::execute(const std::string& name, std::string_view sql,
     using protocol::expected_kind;
     if (auto& existing = link_->statements[name]; existing.id != catalog_statement) {
         out_.close_statement(name).parse(name, sql);
-        link_->ledger.expect(expected_kind::close, tag, true);
-        link_->ledger.expect(expected_kind::parse, tag, true);
+        link_->ledger.expect(expected_kind::close, tag, protocol::consumer::internal);
+        link_->ledger.expect(expected_kind::parse, tag, protocol::consumer::internal);
         existing = {.id = catalog_statement};
     }
     link_->statements.erase(std::string{});
     out_.bind({}, name, parameters).execute({});
-    link_->ledger.expect(expected_kind::bind, tag, true);
-    link_->ledger.expect(expected_kind::execute, tag, true);
+    link_->ledger.expect(expected_kind::bind, tag, protocol::consumer::internal);
+    link_->ledger.expect(expected_kind::execute, tag, protocol::consumer::internal);
 }
 
 void internal_connection::sync()
 {
     out_.sync();
-    link_->ledger.expect(protocol::expected_kind::sync, 0, true);
+    link_->ledger.expect(protocol::expected_kind::sync, 0, protocol::consumer::internal);
 }
 
 internal_connection::outcome internal_connection::take_messages(const row_handler& on_row)

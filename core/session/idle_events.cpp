@@ -14,14 +14,14 @@ namespace {
 /// Forwards a server's asynchronous messages. Returns false if the connection is lost.
 bool read_idle_connection(internal_query_access session, server_link& link)
 {
-    auto& own = session.work().own;
+    auto& internal = session.work().internal;
     bool is_alive = !session.lease().is_dead(link) && link.flush();
     while (is_alive && link.transport.is_readable() && session.client().output.is_empty()) {
-        own.is_at_work = !link.ledger.is_idle();
+        internal.set_reading(!link.ledger.is_idle());
         const auto& error = session.work().lost_error;
         const auto* const earlier = error.get();
         is_alive = session.replies().read(link);
-        own.is_at_work = false;
+        internal.set_reading(false);
         // Do not wait for the close: the loss of another connection meanwhile would clear the
         // error.
         if (error && error.get() != earlier && !error->sqlstate.starts_with("57P0")) return false;

@@ -262,7 +262,7 @@ bool is_finished(inspection_access session)
 task<bool> check_state(state_check_access session)
 {
     co_await check_session_state(session);
-    session.work().own.prefetched.clear();
+    session.work().prefetched.clear();
     co_return true;
 }
 
@@ -358,7 +358,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     }
     // Run the session state check at once if its result was prefetched with the check for catalog
     // changes.
-    if (session.effects.may_have_unknown_state() && !session.work->own.prefetched.empty() &&
+    if (session.effects.may_have_unknown_state() && !session.work->prefetched.empty() &&
         !client.is_over() && !session.effects.ddl_series.is_under_way() &&
         is_state_check_due(session)) [[unlikely]]
         return check_state(session);

@@ -160,9 +160,11 @@ private:
             const reply_ledger::entry sent{
                 .tag = ++tag_,
                 .kind = static_cast<expected_kind>(letter_index % std::size(replies)),
-                .swallow = letter_index >= std::size(replies)};
-            bodiless_ledger_.expect(sent.kind, sent.tag, sent.swallow);
-            if (ledger_.expect(sent.kind, sent.tag, sent.swallow)) pending_.emplace(sent.tag, sent);
+                .consumer =
+                    letter_index >= std::size(replies) ? consumer::internal : consumer::client};
+            bodiless_ledger_.expect(sent.kind, sent.tag, sent.consumer);
+            if (ledger_.expect(sent.kind, sent.tag, sent.consumer))
+                pending_.emplace(sent.tag, sent);
         }
     }
 
@@ -172,7 +174,8 @@ private:
         if (pending_.empty()) return require(is_asynchronous && matched.what == verdict::forward);
         const auto owner = pending_.find(matched.tag);
         require(owner != pending_.end() && owner->second.kind == matched.kind);
-        require((matched.what == verdict::swallow) == (owner->second.swallow && type != 'A'));
+        require((matched.what == verdict::swallow) ==
+                (is_internal(owner->second.consumer) && type != 'A'));
         const auto possible = replies[static_cast<std::size_t>(matched.kind)];
         require(is_asynchronous || type == 'E' || possible.find(type) != possible.npos);
     }

@@ -36,12 +36,11 @@ bool needs_internal_describe(const request_message& item, std::span<const std::b
 }
 
 void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
-                            const prepared_ptr& statement)
+                            const prepared_ptr& statement, consumer who)
 {
-    home.replies.describe_statement(statement->link_name());
-    send_buffered(home, link);
-    link.ledger.expect(protocol::expected_kind::describe_statement, work.described.add(statement),
-                       true);
+    internal_messages{home, link, who}
+        .describe_statement(statement->link_name(), work.described.add(statement))
+        .send();
 }
 
 void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,

@@ -16,7 +16,8 @@ namespace pgtorii::core {
 bool needs_internal_describe(const request_message& item, std::span<const std::byte> following);
 /// Sends an internal Describe for the statement's parameter types, as part of the client's request.
 void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
-                            const prepared_ptr& statement);
+                            const prepared_ptr& statement,
+                            protocol::consumer who = protocol::consumer::replay);
 /// Records whether a Bind sends binary values for parameters whose types the server has inferred.
 /// The statement may be null.
 void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,

@@ -361,7 +361,7 @@ bool review_transaction_effects(pinning_access session, server_link& link, char 
     }
     if (!effects.facts_may_be_stale()) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !progress.is_open_ended() &&
-                           !session.client().is_over() && !session.work().own.is_at_work &&
+                           !session.client().is_over() && !session.work().internal.is_reading() &&
                            !has_queued(session.work());
     if (can_check)
         progress.hold_ready_for_catalog_check();

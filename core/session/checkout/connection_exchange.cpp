@@ -21,8 +21,9 @@ task<bool> repeat_transaction(replay_access session, server_link& link)
     bool can_continue = co_await replay_settings(session, link);
     if (can_continue && lacks_primary_run(session.client(), session.lease(), link))
         can_continue = co_await query_primary_run(session, link);
-    if (can_continue && lacks_application_name(session.client(), link))
-        can_continue = co_await run_internal(session, link, application_name_sql(session.client()));
+    if (can_continue && lacks_application_name(session.client(), link) &&
+        !co_await run_internal(session, link, application_name_sql(session.client())))
+        co_return false;
     if (can_continue) co_await define_custom_settings(session, link);
     if (!can_continue) co_return false;
     if (session.transaction().status() != 'E') co_return co_await replay_transaction(session, link);

@@ -126,7 +126,7 @@ task<bool> find_server(connection_access session, unit_route& route,
     // The server may have restarted during the wait. Find that out before the request is sent.
     auto* const held = session.lease().main_connection();
     if (held && held->ledger.is_idle() && held->transport.is_readable())
-        send_internal_sync(session.home(), *held);
+        internal_messages{session.home(), *held}.sync().send();
     co_return true;
 }
 

@@ -136,9 +136,9 @@ task<> confirm_names_on(replay_access session, server_link& link)
         sql.append("pg_catalog.current_setting('").append(name).append("', true) IS NOT NULL");
     }
     sql += ')';
-    const auto& answer = session.work().own.value;  // t or f for each name
-    if (!co_await run_internal(session, link, sql) || answer.size() != names.size())
-        co_return add_defined(session, link, {});
+    const auto result = co_await run_internal(session, link, sql);
+    const auto answer = result.value();  // t or f for each name
+    if (!result || answer.size() != names.size()) co_return add_defined(session, link, {});
     for (std::size_t i = 0; i < names.size(); ++i) {
         if (answer[i] == 't') add_defined(session, link, names[i]);
     }
@@ -239,13 +239,9 @@ task<custom_settings::known_ptr> query_custom_settings(internal_query_access ses
     auto& settings = session.client().catalog().settings;
     const auto began = clock::now();
     if (auto known = settings.find(began)) co_return known;
-    auto& own = session.work().own;
-    own.rows.emplace();
-    const bool has_answer = co_await run_internal(session, link, routing::queries::setting_sources,
-                                                  query_purpose::catalog_lookup);
-    const auto rows = std::exchange(own.rows, std::nullopt);
-    if (!has_answer || !rows) co_return nullptr;
-    co_return settings.add_scan_result(*rows, began);
+    const auto result = co_await run_internal(session, link, routing::queries::setting_sources,
+                                              query_purpose::catalog_lookup);
+    co_return result ? settings.add_scan_result(result.rows, began) : nullptr;
 }
 
 bool may_have_unlisted_settings(const custom_settings::known& names, const server_link& link)
@@ -272,8 +268,9 @@ task<> discover_custom_settings(replay_access session, server_link& link)
     const std::string query = known ? known->names_sql : "";
     if (!known || known->are_too_many || may_have_unlisted_settings(*known, link))
         add_defined(session, link, {});
-    if (query.empty() || !co_await run_state_query(session, link, query)) co_return;
-    for (std::string_view rest = session.work().own.value; !rest.empty();) {
+    if (query.empty()) co_return;
+    const auto defined = (co_await run_state_query(session, link, query)).value_or("");
+    for (std::string_view rest = defined; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
         add_defined(session, link, name);
         rest.remove_prefix(std::min(name.size() + 1, rest.size()));

@@ -28,8 +28,7 @@ bool needs_earlier_snapshot(const session_record& record, const transaction& tra
 
 void take_snapshot_in_request(session_home& home, server_link& primary)
 {
-    append_internal_parse(home, primary, "SELECT 1");
-    send_buffered(home, primary);
+    internal_messages{home, primary}.only_parse("SELECT 1").send();
 }
 
 }  // namespace pgtorii::core

@@ -18,17 +18,17 @@ runtime::task<> rule_out_implicit_state(replay_access session, server_link& link
         needs_effect_analysis(client, lease))
         co_return;
     const auto began = clock::now();
-    const bool has_answer = co_await run_internal(session, link, routing::queries::implicit_state,
-                                                  query_purpose::state_check);
+    const auto code = co_await run_internal(session, link, routing::queries::implicit_state,
+                                            query_purpose::state_check);
     if (link.is_broken() || client.is_over()) co_return;
-    const auto& own = session.work().own;
-    if (has_answer && own.value.empty()) co_return client.catalog().note_no_implicit_state(began);
+
+    if (code && code.value().empty()) co_return client.catalog().note_no_implicit_state(began);
     client.send_fatal(
         {.sqlstate = "57P01",
          .message = "terminating connection because its server connection was replaced",
          .detail =
-             has_answer
-                 ? fmt::format("The code of {} may have left session state there.", own.value)
+             code
+                 ? fmt::format("The code of {} may have left session state there.", code.value())
                  : "Could not find out whether a trigger or a view has left session state there."});
     client.is_ending = true;
 }

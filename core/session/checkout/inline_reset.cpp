@@ -14,38 +14,26 @@ namespace pgtorii::core {
 
 namespace {
 
-using protocol::expected_kind;
-
-void expect(server_link& link, std::initializer_list<expected_kind> kinds)
-{
-    for (const auto kind : kinds) link.ledger.expect(kind, begin_tag, true);
-}
-
 /// Queues the reset as a transaction of its own.
-void queue_separate_reset(server_link& link, protocol::message_buffer& out)
+void queue_separate_reset(server_link& link, internal_messages& out)
 {
     for (const std::string_view sql :
-         {"BEGIN", "RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL", "COMMIT"}) {
+         {"BEGIN", "RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL", "COMMIT"})
         out.parse({}, sql).bind({}, {}).execute({});
-        expect(link, {expected_kind::parse, expected_kind::bind, expected_kind::execute});
-    }
     out.close_statement({});
-    expect(link, {expected_kind::close});
     link.statements.erase(std::string{});
     link.may_have_odd_settings = false;
 }
 
 /// Queues the reset as the start of the request's transaction.
-void queue_prepared_reset(server_link& link, protocol::message_buffer& out)
+void queue_prepared_reset(server_link& link, internal_messages& out)
 {
     for (const auto& [name, sql] : reset_statements()) {
         if (auto& entry = link.statements[name]; entry.id != catalog_statement) {
             out.close_statement(name).parse(name, sql);
-            expect(link, {expected_kind::close, expected_kind::parse});
             entry = {.id = catalog_statement};
         }
         out.bind({}, name).execute({});
-        expect(link, {expected_kind::bind, expected_kind::execute});
     }
 }
 
@@ -113,13 +101,12 @@ bool may_reset_inline(analysis_access session, const unit& request, const server
 void queue_reset(send_access session, server_link& link)
 {
     const bool is_in_transaction = may_reset_in_transaction(session, link);
-    auto& out = session.home().replies;
+    internal_messages out{session.home(), link, consumer::prelude};
     if (is_in_transaction)
         queue_prepared_reset(link, out);
     else
         queue_separate_reset(link, out);
-    link.output.append(out.bytes());
-    out.clear();
+    out.queue();
     link.settings = nullptr;
     link.settings_version = session.record().settings.version();
     session.work().now.has_sent_reset = true;

@@ -43,8 +43,7 @@ runtime::task<bool> discard_outdated_plans(internal_query_access session, server
     const bool has_ddl =
         link.node() == session.lease().main_node() ||
         has_replayed_ddl(session.client(), link, session.client().catalog().name_hidden_at());
-    append_internal_statement(session.home(), link, "DISCARD PLANS", internal_tag);
-    send_internal_sync(session.home(), link);
+    internal_messages{session.home(), link}.run("DISCARD PLANS").sync().send();
     if (!co_await finish_internal(session, link)) co_return false;
     link.note_plans_discarded();
     link.plan_age.note_no_plans(now, has_ddl);

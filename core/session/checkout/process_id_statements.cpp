@@ -111,10 +111,8 @@ void send_signal_checks(session_home& home, const unit_at_work& work, server_lin
     if (!work.process_ids) return;
     const auto bound = work.process_ids->portals.find(item.statement);
     if (bound == work.process_ids->portals.end()) return;
-    for (const auto& each : bound->second.signals) {
-        append_internal_statement(home, link, each.check, replay_tag);
-        send_buffered(home, link);
-    }
+    for (const auto& each : bound->second.signals)
+        internal_messages{home, link, consumer::replay}.run(each.check).send();
 }
 
 }  // namespace pgtorii::core

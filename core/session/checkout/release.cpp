@@ -123,14 +123,15 @@ task<bool> reset(replay_access session, server_link& link)
         if (is_abort && link.status == 'I') continue;
         log_node_statement(client, session.work(), link, {}, statement);
         session.cluster().counters.count(link.node(), routing::statement_class::other);
-        is_clean = co_await run_internal(session, link, statement) && !client.is_timed_out();
+        const auto result = co_await run_internal(session, link, statement);
+        is_clean = result && !client.is_timed_out();
         if (is_clean) continue;
         if (!client.is_ending) {
             client.log(config::message_level::warning,
                        fmt::format("reset query \"{}\" failed on server {}: the connection is "
                                    "closed instead of being reused",
                                    statement, link.node()),
-                       session.work().own.value);
+                       session.work().internal.error_message());
         }
         break;
     }

@@ -37,7 +37,7 @@ bool is_statement_error(std::string_view sqlstate)
 /// Returns true if a healthy server has rejected the replay of the session's state.
 bool has_refused_state(inspection_access session, const server_link& link)
 {
-    const auto& error = session.work().own.error;
+    const auto* const error = session.work().internal.last_error();
     return error && is_statement_error(error->sqlstate) && session.transaction().status() == 'I' &&
            !link.is_broken() && !session.pinning().is_pinned() && !has_unmovable_state(session);
 }
@@ -69,10 +69,10 @@ bool only_resets_settings(const unit_at_work& work, const std::vector<std::strin
 /// another role than it has chosen.
 bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
 {
-    auto error = *work.own.error;
+    auto error = *work.internal.last_error();
     error.severity = "ERROR";
-    if (!work.own.refused_setting.empty()) {
-        const auto lost = record.settings.give_up(work.own.refused_setting);
+    if (!work.refused_setting.empty()) {
+        const auto lost = record.settings.give_up(work.refused_setting);
         if (only_resets_settings(work, lost)) {
             if (lost.empty()) record.settings.forget_identity();
             return true;
@@ -180,7 +180,7 @@ bool handle_unusable_connection(connection_access session, unit_route& route, se
 bool handle_failed_reclaim(connection_access session, unit_route& route, server_link& link,
                            bool& must_be_unused)
 {
-    const auto error = std::move(session.work().own.error);
+    const auto error = session.work().internal.take_error();
     const bool is_refused = error && !link.is_broken() && !has_unmovable_state(session);
     link.residue.add(residue::broken);
     if (session.client().is_over()) return false;

@@ -22,8 +22,9 @@ runtime::task<> bind_roles(replay_access session)
         " THEN pg_catalog.to_regrole(pg_catalog.quote_ident(current_user))::pg_catalog.oid END)"
         // The replay needs set_config(), which an administrator may have revoked.
         " WHERE pg_catalog.has_function_privilege('public', 2078::pg_catalog.oid, 'EXECUTE')";
-    if (!co_await run_internal(session, *link, sql)) co_return;
-    const std::string_view oids = session.work().own.value;
+    const auto result = co_await run_internal(session, *link, sql);
+    if (!result) co_return;
+    const auto oids = result.value();
     const auto blank = oids.find(' ');
     settings.bind_role("session_authorization", oids.substr(0, blank));
     settings.bind_role("role", oids.substr(blank + 1));

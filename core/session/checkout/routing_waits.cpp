@@ -30,11 +30,11 @@ task<> detect_lost_primary(connection_access session, const unit_route& route)
     if (!link || link->node() != route.node || session.transaction().is_in_request() ||
         !may_move_transaction(session))
         co_return;
-    send_internal_sync(session.home(), *link);
+    internal_messages{session.home(), *link}.sync().send();
     (void)co_await finish_internal(session, *link);
     if (!link->is_broken()) co_return;
     // Any error other than a shutdown, such as a timeout, must fail the transaction.
-    const auto& server_error = session.work().own.error;
+    const auto* const server_error = session.work().internal.last_error();
     if (server_error && !server_error->sqlstate.starts_with("57P0"))
         session.work().reads.note_effect();
     drop_at_checkout(session, *link);
@@ -45,7 +45,7 @@ bool has_check_failed_transaction(inspection_access session)
 {
     const auto* const primary = session.lease().main_connection();
     return primary && primary->status == 'E' && session.transaction().status() == 'T' &&
-           !session.transaction().is_in_request() && session.work().own.error;
+           !session.transaction().is_in_request() && session.work().internal.last_error();
 }
 
 /// Returns true for "invalid role OID" with the session's own role.
@@ -109,7 +109,7 @@ task<request_outcome> refuse_after_routing_wait(connection_access session, const
     if (session.client().is_over() || !has_check_failed_transaction(session))
         co_return co_await fail_if_canceled(session, request);
     auto& client = session.client();
-    const auto& error = *session.work().own.error;
+    const auto& error = *session.work().internal.last_error();
     // The role was dropped. End the session as role_check_period soon would, instead of blaming its
     // statement.
     if (client.settings->role_check_period.count() > 0 && is_role_dropped(client, error)) {

@@ -122,14 +122,12 @@ void discard_sequences_before_request(pinning_access session, server_link& link)
                    must_discard_sequences(session, link, item.statement->facts);
         });
     if (!is_needed) return;
-    append_internal_statement(session.home(), link, "DISCARD SEQUENCES", internal_tag);
-    send_internal_sync(session.home(), link);
+    internal_messages{session.home(), link}.run("DISCARD SEQUENCES").sync().send();
 }
 
 void discard_sequences_in_request(session_home& home, server_link& link)
 {
-    append_internal_statement(home, link, "DISCARD SEQUENCES", replay_tag);
-    send_buffered(home, link);
+    internal_messages{home, link, consumer::replay}.run("DISCARD SEQUENCES").send();
     link.note_sequences_discarded();
 }
 

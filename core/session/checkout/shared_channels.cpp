@@ -85,12 +85,13 @@ task<wait_result> wait_for_subscription(client& client, const subscription& awai
 
 /// Returns the channels of `link`, or none if they cannot be shared.
 task<std::vector<std::string>> read_shareable_channels(internal_query_access session,
-                                                       listener_state& listener, server_link& link)
+                                                       server_link& link)
 {
-    listener.rows.emplace();
-    const bool is_read = co_await run_internal(session, link, shareable_channels_sql);
-    auto channels = *std::exchange(listener.rows, std::nullopt);
-    if (!is_read || channels.size() > shared_channel_count_max ||
+    const auto result = co_await run_internal(session, link, shareable_channels_sql);
+    std::vector<std::string> channels;
+    channels.reserve(result.rows.size());
+    for (const auto& row : result.rows) channels.emplace_back(first_column(row).value_or(""));
+    if (!result || channels.size() > shared_channel_count_max ||
         std::ranges::count(channels, marker_channel()) > 0)
         channels.clear();
     co_return channels;
@@ -120,7 +121,7 @@ task<bool> switch_to_subscription(state_check_access session, listener_state& li
     const bool is_marked = co_await send_marker(session, listener, link, {});
     const bool is_shared = is_marked && listener.subscribed->take_to_marker();
     const auto sql = is_shared ? "UNLISTEN *" : channel_statement("UNLISTEN", marker_channel());
-    const bool is_clean = co_await run_internal(session, link, sql);
+    const auto is_clean = co_await run_internal(session, link, sql);
     const auto received = std::move(listener.transfer);
     send_notifications(client, received->before_marker());
     if (!is_shared) send_notifications(client, received->after_marker());
@@ -147,7 +148,7 @@ task<bool> share_channels(state_check_access session, server_link& link)
     listener.is_check_pending = listener.delay.is_armed();
     if (listener.is_check_pending) co_return false;
     listener.is_pin_brief = true;
-    auto channels = co_await read_shareable_channels(session, listener, link);
+    auto channels = co_await read_shareable_channels(session, link);
     const bool is_shareable = !channels.empty();
     if (is_shareable) {
         const auto created = std::make_shared<subscription>(
@@ -207,7 +208,7 @@ task<bool> reclaim_channels(state_check_access session, server_link& link)
     for (const auto& each : subscribed.channels) sql += channel_statement("LISTEN", each);
     bool is_moved = co_await send_marker(session, listener, link, std::move(sql));
     const auto last = channel_statement("UNLISTEN", marker_channel());
-    if (is_moved) is_moved = co_await run_internal(session, link, last);
+    if (is_moved && !co_await run_internal(session, link, last)) is_moved = false;
     const auto received = std::move(listener.transfer);
     const auto queued =
         is_moved && !received->has_gap() ? subscribed.take_to_marker() : std::nullopt;

@@ -150,15 +150,14 @@ learn_expected_settings(internal_query_access session, server_link& link,
     const auto* const reset = settings->empty()
                                   ? "RESET ROLE; RESET ALL"
                                   : "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL";
-    bool can_continue = co_await run_internal(session, link, reset);
+    auto last = co_await run_internal(session, link, reset);
     for (const auto& each : *settings) {
         // A rollback does not undo SET seed, and pg_settings does not show it.
-        if (can_continue && each.name != "seed")
-            can_continue = co_await run_internal(session, link, each.sql);
+        if (last && each.name != "seed") last = co_await run_internal(session, link, each.sql);
     }
     std::optional<std::string> expected;
-    if (can_continue && co_await run_internal(session, link, query))
-        expected = parse_state_report(session.work().own.value).settings;
+    if (last) last = co_await run_internal(session, link, query);
+    if (last) expected = parse_state_report(last.value()).settings;
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
     if (link.is_broken() || !co_await run_internal(session, link, end)) co_return std::nullopt;
@@ -242,8 +241,9 @@ task<check_result> check_all_state(state_check_access session, server_link& link
     // primary.
     const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
     const auto query = full_state_query(session.record(), *custom);
-    if (!co_await run_state_query(session, link, query)) co_return check_result::no_answer;
-    const auto answer = parse_state_report(session.work().own.value);
+    const auto state = co_await run_state_query(session, link, query);
+    if (!state) co_return check_result::no_answer;
+    const auto answer = parse_state_report(*state);
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.effects().confirm_temporary(has_tables);
     const auto expected = co_await expected_settings(session, link, query, answer.settings);
@@ -267,9 +267,10 @@ task<check_result> check_all_state(state_check_access session, server_link& link
 /// Checks only for the kinds of state that the session was pinned for.
 task<check_result> check_pin_causes(replay_access session, server_link& link)
 {
-    if (!co_await run_state_query(session, link, state_query(session.pinning().state_kinds(), {})))
-        co_return check_result::no_answer;
-    const auto found = parse_state_report(session.work().own.value).found;
+    const auto state =
+        co_await run_state_query(session, link, state_query(session.pinning().state_kinds(), {}));
+    if (!state) co_return check_result::no_answer;
+    const auto found = parse_state_report(*state).found;
     if (found == "LISTEN") co_return check_result::channels;
     co_return found.empty() ? check_result::nothing : check_result::state;
 }
@@ -361,7 +362,7 @@ bool is_check_worthwhile(inspection_access session)
 {
     if (session.lease().shares_connections()) return true;
     return !session.lease().is_exclusive && !session.record().tracker.is_pinned_for_certain() &&
-           (!session.pinning().has_state() || !session.work().own.prefetched.empty());
+           (!session.pinning().has_state() || !session.work().prefetched.empty());
 }
 
 }  // namespace
@@ -415,7 +416,7 @@ void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
         if (!routing::read_row(std::as_bytes(std::span{each}), value)) return;
         results.emplace_back(value[0]);
     }
-    if (sent.reads_names) work.own.prefetched.emplace_back(sent.queries[1], results[1]);
+    if (sent.reads_names) work.prefetched.emplace_back(sent.queries[1], results[1]);
     const auto values = rows.subspan(results.size());
     if (sent.source == both) {
         link.listed_settings.remember(link.settings, values, results.back());
@@ -425,7 +426,7 @@ void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
         if (!list) return;  // the state check will run the full query
         insert_settings(results.front(), *list);
     }
-    work.own.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
+    work.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
 }
 
 bool postpones_state_check(client& client, unit_at_work& work)
@@ -458,11 +459,10 @@ task<> check_session_state(state_check_access session)
         primary && checks_all && !session.effects().search_path_may_differ() &&
         is_pinned_by_temp_tables(session.pinning(), session.effects())) {
         // The check for catalog changes has just found the temporary tables.
-        if (!session.work().own.prefetched.empty()) co_return;
-        if (!co_await run_state_query(session, *primary,
-                                      state_query(pinning::temporary_tables, {})) ||
-            !parse_state_report(session.work().own.value).found.empty())
-            co_return;
+        if (!session.work().prefetched.empty()) co_return;
+        const auto state =
+            co_await run_state_query(session, *primary, state_query(pinning::temporary_tables, {}));
+        if (!state || !parse_state_report(*state).found.empty()) co_return;
     }
     auto worst = check_result::nothing;
     server_link* with_channels = nullptr;

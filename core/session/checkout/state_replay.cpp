@@ -82,9 +82,9 @@ task<bool> learn_isolation(internal_query_access session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
     if (link.residue.has(residue::read_transaction)) co_return true;
-    if (!co_await run_internal(session, link, isolation_query)) co_return false;
-    link.isolation = isolation_named(session.work().own.value);
-    co_return true;
+    const auto level = co_await run_internal(session, link, isolation_query);
+    if (level) link.isolation = isolation_named(level.value());
+    co_return level.has_succeeded;
 }
 
 /// Returns true if the connection will have another application_name than the client.
@@ -118,10 +118,10 @@ task<bool> replay_in_one_batch(replay_access session, server_link& link,
     if (!defining.empty()) send_internal_query(home, link, defining);
     if (asks_isolation) send_internal_query(home, link, isolation_query);
     link.is_corked = false;
-    const bool has_succeeded = co_await finish_internal(session, link);
+    const auto result = co_await finish_internal(session, link);
     if (!defining.empty()) link.custom_names.add_known(names);
-    if (has_succeeded && asks_isolation) link.isolation = isolation_named(session.work().own.value);
-    co_return has_succeeded;
+    if (result && asks_isolation) link.isolation = isolation_named(result.value());
+    co_return result.has_succeeded;
 }
 
 /// After a failure, starts from the defaults and awaits each statement, to find the one that the
@@ -139,7 +139,7 @@ task<bool> replay_one_by_one(replay_access session, server_link& link, bool disc
     statements.emplace(statements.begin(), discards_all ? "DISCARD ALL" : "DISCARD PLANS");
     for (const auto& each : statements) {
         if (co_await run_internal(session, link, each)) continue;
-        session.work().own.refused_setting = each;
+        session.work().refused_setting = each;
         co_return false;
     }
     co_return true;
@@ -153,8 +153,9 @@ task<bool> close_foreign_statements(replay_access session, server_link& link)
     const auto names = foreign_statements(session.record(), session.lease(), session.work(), link,
                                           *session.work().facts);
     if (names.empty()) co_return true;
-    for (const auto& name : names) close_server_statement(session.home(), link, name);
-    send_internal_sync(session.home(), link);
+    for (const auto& name : names)
+        internal_messages{session.home(), link}.drop_statement(name).send();
+    internal_messages{session.home(), link}.sync().send();
     co_return co_await finish_internal(session, link);
 }
 
@@ -241,8 +242,8 @@ task<connection_readiness> replay_state(replay_access session, server_link& link
     auto& work = session.work();
     auto& lease = session.lease();
     auto& client = session.client();
-    work.own.error.reset();
-    work.own.refused_setting.clear();
+    work.internal.take_error();
+    work.refused_setting.clear();
     // Wait for pending internal work, such as a ROLLBACK or a cancel request.
     const bool serves_request = session.transaction().is_in_request() && link.ledger.awaits_sync();
     const auto is_free = [&link, serves_request] {

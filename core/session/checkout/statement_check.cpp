@@ -40,10 +40,9 @@ runtime::task<bool> check_sql_statements(state_check_access session, server_link
     const auto sql =
         "WITH s AS (SELECT * FROM pg_catalog.pg_prepared_statement()) SELECT pg_catalog.concat(" +
         tests + ')';
-    const auto& answer = session.work().own.value;  // t or f for each name
-    if (!co_await run_internal(session, link, sql, query_purpose::state_check) ||
-        answer.size() != names.size())
-        co_return false;
+    const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
+    const auto answer = result.value();  // t or f for each name
+    if (!result || answer.size() != names.size()) co_return false;
     for (std::size_t i = 0; i < names.size(); ++i) {
         if (answer[i] == 'f')
             forget_statements(session.record(), session.lease(), session.work(), link, names[i]);

@@ -90,28 +90,21 @@ void prepare_by_name(session_home& home, session_record& record, const transacti
                      server_link& link, const prepared_statement& wanted, bool is_guarded)
 {
     const auto switching = settings_switch_for(record, transaction, link, wanted);
-    if (is_guarded) append_internal_statement(home, link, "SAVEPOINT pgtorii", internal_tag);
-    for (const auto& sql : switching.apply)
-        append_internal_statement(home, link, sql, internal_tag);
-    if (wanted.is_replayed_as_sql()) {
-        append_internal_statement(home, link, wanted.text, internal_tag);
-    } else {
-        home.replies.parse(wanted.name, wanted.query(), wanted.parameter_types());
-        link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
-    }
-    for (const auto& sql : switching.restore)
-        append_internal_statement(home, link, sql, internal_tag);
-    if (is_guarded) append_internal_statement(home, link, "RELEASE pgtorii", internal_tag);
-    send_internal_sync(home, link);
+    internal_messages out{home, link};
+    if (is_guarded) out.run("SAVEPOINT pgtorii");
+    add_preparation(out, wanted, switching);
+    if (is_guarded) out.run("RELEASE pgtorii");
+    out.sync().send();
 }
 
 /// Sends the client the error of a statement that could not be prepared again, and fails its
 /// transaction as a server's error would.
 task<> report_replay_failure(failure_access session)
 {
-    if (auto& failure = session.work().own.error) {
-        failure->severity = "ERROR";
-        session.client().send_error(*failure);
+    if (const auto* const failure = session.work().internal.last_error()) {
+        auto error = *failure;
+        error.severity = "ERROR";
+        session.client().send_error(error);
     }
     co_await fail_after_local_error(session);
 }
@@ -121,21 +114,12 @@ void prepare_and_describe(analysis_access session, server_link& link,
                           const prepared_statement& wanted)
 {
     const auto& name = wanted.link_name();
-    if (!name.empty() && link.statements.contains(name))
-        close_server_statement(session.home(), link, name);
+    internal_messages out{session.home(), link};
+    if (!name.empty() && link.statements.contains(name)) out.drop_statement(name);
     const auto switching =
         settings_switch_for(session.record(), session.transaction(), link, wanted);
-    for (const auto& sql : switching.apply)
-        append_internal_statement(session.home(), link, sql, internal_tag);
-    session.home()
-        .replies.parse(name, wanted.text, wanted.parameter_types())
-        .describe_statement(name);
-    link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
-    link.ledger.expect(protocol::expected_kind::describe_statement, internal_tag, true);
-    for (const auto& sql : switching.restore)
-        append_internal_statement(session.home(), link, sql, internal_tag);
-    send_internal_sync(session.home(), link);
-    session.work().own.shape = 0;
+    out.run_each(switching.apply).parse(name, wanted.text, wanted.parameter_types());
+    out.describe_statement(name).run_each(switching.restore).sync().send();
 }
 
 /// A failed transaction cannot prepare what `ROLLBACK; EXECUTE p` needs. Returns a command that
@@ -158,9 +142,7 @@ std::string recovery_for(analysis_access session, server_link& link)
 task<> prepare_placeholder(failure_access session, server_link& link, std::string name,
                            std::string sql)
 {
-    session.home().replies.parse(name, sql);
-    link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
-    send_internal_sync(session.home(), link);
+    internal_messages{session.home(), link}.parse(name, sql).sync().send();
     if (co_await finish_internal(session, link)) link.statements[name] = {};
 }
 
@@ -191,7 +173,7 @@ task<bool> prepare_missing(failure_access session, server_link& link)
     const bool replays_all = must_replay_all(session.record(), link, needed, are_listed);
     for (const auto& each : needed) {
         if (!replays_all && !lacks_statement(session.record(), link, *each, each->name)) continue;
-        close_server_statement(session.home(), link, each->name);
+        internal_messages{session.home(), link}.drop_statement(each->name).send();
         if (only_names) {
             // The real statement may no longer be valid.
             co_await prepare_placeholder(session, link, each->name, "ROLLBACK");
@@ -204,13 +186,13 @@ task<bool> prepare_missing(failure_access session, server_link& link)
         const bool is_guarded = link.status == 'T' && !is_run;
         prepare_by_name(session.home(), session.record(), session.transaction(), link, *each,
                         is_guarded);
-        const bool is_prepared = co_await finish_internal(session, link);
+        const auto prepared = co_await finish_internal(session, link);
         if (client.is_over() || link.is_broken()) co_return true;
-        if (is_prepared) {
+        if (prepared) {
             link.statements[each->name] = placed_statement::replayed(*each);
             continue;
         }
-        const auto& error = session.work().own.error;
+        const auto* const error = session.work().internal.last_error();
         const bool is_executed = error && facts && executes(*facts, each->name);
         const auto failing = is_executed ? statement_that_raises(*error) : std::string{};
         if (is_guarded) {
@@ -236,9 +218,9 @@ task<bool> replay_statements(failure_access session, server_link& link)
     const auto recovery = recovery_for(session, link);
     if (!recovery.empty()) {
         // The command undoes settings in place of the client's own.
-        session.work().own.reports_parameters = true;
-        const bool has_recovered = co_await run_internal(session, link, recovery);
-        session.work().own.reports_parameters = false;
+        session.work().internal.report_parameters(true);
+        const auto has_recovered = co_await run_internal(session, link, recovery);
+        session.work().internal.report_parameters(false);
         if (!has_recovered) co_return true;
         if (const auto& first = session.work().facts->first(); ends_transaction(first))
             session.record().settings.rolled_back();
@@ -267,8 +249,8 @@ task<bool> describe_sql_statements(state_check_access session)
         });
         if (holder == links.end() || statement->inferred.are_known()) continue;
         auto& link = **holder;
-        send_internal_describe(session.home(), session.work(), link, statement);
-        send_internal_sync(session.home(), link);
+        send_internal_describe(session.home(), session.work(), link, statement, consumer::internal);
+        internal_messages{session.home(), link}.sync().send();
         // If its table is gone, the error follows the ParameterDescription.
         (void)co_await finish_internal(session, link);
     }
@@ -310,20 +292,20 @@ task<bool> replay_and_describe(failure_access session, server_link& link)
         }
         prepare_and_describe(session, link, *wanted);
         const auto statement = *wanted;  // the request stays valid even if the client disconnects
-        const bool is_prepared = co_await finish_internal(session, link);
+        const auto prepared = co_await finish_internal(session, link);
         if (client.is_over()) co_return false;
         if (link.is_broken()) co_return true;
-        if (!is_prepared && may_fail_in_request(session, statement)) {
+        if (!prepared && may_fail_in_request(session, statement)) {
             link.statements.erase(statement.link_name());
             failed.push_back(statement.id);
             continue;
         }
-        if (!is_prepared) {
+        if (!prepared) {
             co_await report_replay_failure(session);
             co_return false;
         }
         link.statements[statement.link_name()] =
-            placed_statement::replayed(statement, session.work().own.shape);
+            placed_statement::replayed(statement, prepared.shape);
     }
     session.work().unpreparable_statements = std::move(failed);
     co_return true;

@@ -126,39 +126,28 @@ const std::string* stale_name(const server_link& link, const request_message& it
 void replay_statement(analysis_access session, server_link& link,
                       const prepared_statement& statement)
 {
-    auto& out = session.home().replies;
+    internal_messages out{session.home(), link};
     const auto& name = statement.link_name();
     const bool begins_transaction = session.transaction().status() == 'I' &&
                                     !link.ledger.awaits_sync() && !session.work().pipeline;
-    if (!name.empty() && link.statements.contains(name)) {
-        out.close_statement(name);
-        link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
-    }
+    if (!name.empty() && link.statements.contains(name)) out.close_statement(name);
     const auto switching =
         settings_switch_for(session.record(), session.transaction(), link, statement);
-    for (const auto& each : switching.apply)
-        append_internal_statement(session.home(), link, each, replay_tag);
-    out.parse(name, statement.text, statement.parameter_types());
-    link.ledger.expect(protocol::expected_kind::parse,
-                       session.work().parses.add(std::make_shared<prepared_statement>(statement)),
-                       true);
-    for (const auto& each : switching.restore)
-        append_internal_statement(session.home(), link, each, replay_tag);
+    out.to(consumer::replay).run_each(switching.apply);
+    out.parse(name, statement.text, statement.parameter_types(),
+              session.work().parses.add(std::make_shared<prepared_statement>(statement)));
+    out.run_each(switching.restore);
     if (auto& ids = session.work().unpreparable_statements;
         std::ranges::count(ids, statement.id) > 0) {
         ids.clear();
-        append_internal_statement(session.home(), link,
-                                  "DO $$BEGIN RAISE 'cached plan must not change result type'"
-                                  " USING ERRCODE = '0A000'; END$$",
-                                  replay_tag);
+        out.run("DO $$BEGIN RAISE 'cached plan must not change result type'"
+                " USING ERRCODE = '0A000'; END$$");
     }
     // A procedure can commit only as the first statement of its transaction.
     if (begins_transaction && !switching.apply.empty() && statement.facts &&
-        statement.facts->first().kind == statement_kind::call) {
-        for (const auto* const each : {"BEGIN", "COMMIT"})
-            append_internal_statement(session.home(), link, each, replay_tag);
-    }
-    send_buffered(session.home(), link);
+        statement.facts->first().kind == statement_kind::call)
+        out.run("BEGIN").run("COMMIT");
+    out.send();
     link.statements[name] = placed_statement::replayed(statement);
 }
 
@@ -169,11 +158,9 @@ void synchronize_object(analysis_access session, server_link& link, const reques
     if (item.is_lost_portal) {
         // A Query on another server has closed the client's unnamed portal. Source: PostgreSQL,
         // protocol-flow, Extended Query.
-        home.replies.close_portal({});
-        send_buffered(home, link);
-        link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
+        internal_messages{home, link}.close_portal({}).send();
     } else if (const auto* const name = stale_name(link, item)) {
-        close_server_statement(home, link, *name);
+        internal_messages{home, link}.drop_statement(*name).send();
     } else if (item.extra().conflict) {
         replay_statement(session, link, placeholder_for(session.record(), *item.extra().conflict));
     } else {
@@ -262,22 +249,24 @@ settings_switch settings_switch_for(session_record& record, const transaction& t
             .restore = session_settings::statements_between(wanted.text_settings, current, until)};
 }
 
+void add_preparation(internal_messages& out, const prepared_statement& wanted,
+                     const settings_switch& switching)
+{
+    out.run_each(switching.apply);
+    if (wanted.is_replayed_as_sql())
+        out.run(wanted.text);
+    else
+        out.parse(wanted.name, wanted.query(), wanted.parameter_types());
+    out.run_each(switching.restore);
+}
+
 void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
                        server_link& link, const prepared_statement& wanted)
 {
-    close_server_statement(home, link, wanted.name);
-    const auto switching = settings_switch_for(record, transaction, link, wanted);
-    for (const auto& each : switching.apply)
-        append_internal_statement(home, link, each, replay_tag);
-    if (wanted.is_replayed_as_sql()) {
-        append_internal_statement(home, link, wanted.text, replay_tag);
-    } else {
-        home.replies.parse(wanted.name, wanted.query(), wanted.parameter_types());
-        link.ledger.expect(protocol::expected_kind::parse, replay_tag, true);
-    }
-    for (const auto& each : switching.restore)
-        append_internal_statement(home, link, each, replay_tag);
-    send_buffered(home, link);
+    internal_messages out{home, link};
+    out.drop_statement(wanted.name).to(consumer::replay);
+    add_preparation(out, wanted, settings_switch_for(record, transaction, link, wanted));
+    out.send();
     link.statements[wanted.name] = placed_statement::replayed(wanted);
     link.note_brought(wanted.name);
 }
@@ -289,11 +278,10 @@ void close_stale_names(session_home& home, const session_record& record, const u
     for (const auto& each : work.facts->statements) {
         if (!names_prepared_statement(each.kind)) continue;
         if (record.prepared.find(each.name) || !link.statements.contains(each.name)) continue;
-        close_server_statement(home, link, each.name);
+        internal_messages{home, link}.drop_statement(each.name).send();
         is_closed = true;
     }
-    if (!is_closed) return;
-    send_internal_sync(home, link);
+    if (is_closed) internal_messages{home, link}.sync().send();
 }
 
 void close_dropped_statements(session_home& home, const session_record& record, server_link& link,
@@ -305,11 +293,10 @@ void close_dropped_statements(session_home& home, const session_record& record, 
         if (entry == link.statements.end()) continue;
         const auto current = record.prepared.find(name);
         if (current && current->id == entry->second.id) continue;
-        close_server_statement(home, link, name);
+        internal_messages{home, link}.drop_statement(name).send();
         is_closed = true;
     }
-    if (!is_closed || !needs_sync) return;
-    send_internal_sync(home, link);
+    if (is_closed && needs_sync) internal_messages{home, link}.sync().send();
 }
 
 bool prepare_for_message(pinning_access session, server_link& link, const request_message& item,
@@ -330,7 +317,7 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
             for (const auto& name : foreign_statements(session.record(), session.lease(),
                                                        session.work(), link, *facts)) {
                 write_before();
-                close_server_statement(session.home(), link, name);
+                internal_messages{session.home(), link}.drop_statement(name).send();
             }
         }
         if (names_statements(item)) {
@@ -340,7 +327,9 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
         if (item.type == 'E' && session.transaction().has_unreported_loss() &&
             commits(facts->first()) && !session.record().tracker.unit_ends_transaction()) {
             write_before();
-            fail_lost_commit(session.home(), link);
+            // After this error the server skips the COMMIT and the rest of its request.
+            internal_messages out{session.home(), link, consumer::lost_commit};
+            out.run("ROLLBACK").run("pgtorii: the transaction of this COMMIT was lost").send();
         }
         if (item.type == 'E' && link.node() == session.lease().main_node() &&
             needs_earlier_snapshot(session.record(), session.transaction(), *facts)) {
@@ -365,7 +354,9 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
     }
     if (const auto& arguments = item.extra().cached_arguments) {
         write_before();
-        replay_portal(session.home(), link, *item.statement, *arguments);
+        internal_messages{session.home(), link, consumer::replay}
+            .run_portal(*item.statement, *arguments)
+            .send();
     }
     if (needs_checks && item.type == 'E' &&
         must_discard_sequences(session, link, item.statement->facts)) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
@@ -31,6 +32,10 @@ bool must_replay_all(session_record& record, server_link& link,
 /// Uses SET LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
 settings_switch settings_switch_for(session_record& record, const transaction& transaction,
                                     const server_link& link, const prepared_statement& wanted);
+/// Adds the messages that prepare a statement under the client's name for it.
+void add_preparation(internal_messages& out, const prepared_statement& wanted,
+                     const settings_switch& switching);
+
 /// Prepares a statement on `link` in the middle of a request.
 void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
                        server_link& link, const prepared_statement& wanted);

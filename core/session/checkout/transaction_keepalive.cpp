@@ -38,8 +38,7 @@ void stop_timeout(connection_access session)
 {
     auto* const primary = waiting_primary(session);
     if (!primary || std::exchange(session.work().is_timeout_suspended, true)) return;
-    session.home().replies.flush();
-    send_buffered(session.home(), *primary);
+    internal_messages{session.home(), *primary}.flush().send();
 }
 
 }  // namespace
@@ -66,9 +65,7 @@ void suspend_short_timeout(connection_access session)
 
 void suspend_session_timeout(session_home& home, const session_record& record, server_link& primary)
 {
-    if (!needs_keepalive(home, record, primary)) return;
-    home.replies.flush();
-    send_buffered(home, primary);
+    if (needs_keepalive(home, record, primary)) internal_messages{home, primary}.flush().send();
 }
 
 void restart_idle_timeout(connection_access session)
@@ -82,7 +79,7 @@ void restart_idle_timeout(connection_access session)
     const bool is_idle = session.transaction().status() == 'I' && primary->is_at_rest();
     if (!is_idle && !waiting_primary(session)) return;
     primary->last_request_at = home.loop.now();
-    send_internal_sync(home, *primary);
+    internal_messages{home, *primary}.sync().send();
 }
 
 }  // namespace pgtorii::core

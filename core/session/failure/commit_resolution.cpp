@@ -3,6 +3,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
+#include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/replies.hpp"
 #include "routing/sql/lexer.hpp"
@@ -25,21 +26,12 @@ bool stops_resolving(const client& client)
     return client.is_over() || client.wants_cancel || client.is_timed_out();
 }
 
-/// Runs an internal query. Returns false if it fails, and also at the time limit and at a cancel
-/// request.
-task<bool> query_primary(internal_query_access session, server_link& link, std::string sql)
+/// Runs an internal query. It also fails at the time limit and at a cancel request.
+task<query_result> query_primary(internal_query_access session, server_link& link,
+                                 std::string_view sql)
 {
-    session.work().own = {};
     send_internal_query(session.home(), link, sql);
-    bool is_connected = true;
-    const auto has_ended = [&] {
-        is_connected = pump_internal(session, link);
-        return !is_connected || link.ledger.is_idle();
-    };
-    co_await session.client().wait_until(has_ended, {.ends_at = interruption::cancel});
-    if (is_connected && link.ledger.is_idle()) co_return !session.work().own.has_failed;
-    link.residue.add(residue::broken);
-    co_return false;
+    return collect_result(session, link, interruption::cancel);
 }
 
 /// Queries one primary for the commit's outcome. The result `in_progress` means that the caller
@@ -53,13 +45,14 @@ task<commit_finding> query_commit_outcome(internal_query_access session, server_
             link.is_broken() ? commit_outcome::in_progress : commit_outcome::unknown, reason};
     };
     constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
-    if (!co_await query_primary(session, link, primary_run::sql())) co_return failure(unanswered);
-    const auto current_run = read_primary_run(session, link);
+    const auto identity = co_await query_primary(session, link, primary_run::sql());
+    const auto current_run = read_primary_run(session, link, identity);
+    if (!current_run) co_return failure(unanswered);
     // The query takes a transaction ID. Roll it back, because a commit would wait for standbys.
     auto sql = "BEGIN; " + xid_report::sql(work.commit.mark().xid) + "; ROLLBACK";
-    if (!current_run || !co_await query_primary(session, link, std::move(sql)))
-        co_return failure(unanswered);
-    const auto report = xid_report::read(work.own.value);
+    const auto status = co_await query_primary(session, link, sql);
+    if (!status) co_return failure(unanswered);
+    const auto report = xid_report::read(status.value());
     const auto found =
         judge_commit(work.commit.mark(), work.commit.effects(), before, *current_run, report);
     // If the primary changes again, compare the next one with this primary, which has the
@@ -72,8 +65,8 @@ task<commit_finding> query_commit_outcome(internal_query_access session, server_
                       "SET LOCAL client_min_messages = warning; "
                       "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', ''); COMMIT",
                       report.waits_for_apply ? "remote_apply" : "on");
-    if (co_await query_primary(session, link, std::move(sql)) && !work.own.was_wait_canceled)
-        co_return found;
+    const auto barrier = co_await query_primary(session, link, sql);
+    if (barrier && !barrier.was_wait_canceled) co_return found;
     co_return failure("The transaction is committed on the primary, but no synchronous standby "
                       "has confirmed it.");
 }
@@ -93,8 +86,9 @@ task<bool> add_parameters(replay_access session, server_link& link, protocol::me
     for (const auto& [name, at_login] : link.parameters) {
         if (name == "application_name" || !std::ranges::all_of(name, routing::is_word_part))
             continue;
-        if (!co_await query_primary(session, link, "SHOW " + name)) co_return false;
-        out.parameter_status(name, session.work().own.value);
+        const auto shown = co_await query_primary(session, link, "SHOW " + name);
+        if (!shown) co_return false;
+        out.parameter_status(name, shown.value());
     }
     co_return true;
 }

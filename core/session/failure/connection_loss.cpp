@@ -107,8 +107,7 @@ void discard_rest_of_request(input_access session)
     session.stream().drop_rest();
     const bool has_rest = work.now.stop_sending();
     if (has_rest && !work.now.is_query()) return session.stream().drop_until_sync();
-    add_ready(session.client(), session.stream(), session.transaction().status());
-    session.client().send_replies();
+    send_ready(session);
 }
 
 task<bool> wait_until_gone(client& client, lease& lease, int node, clock::duration limit)

@@ -62,26 +62,22 @@ void skip_request(refusal_access session, const unit& request)
         return;
     }
     session.stream().drop(total - request.bytes);
-    add_ready(session.client(), session.stream(), session.transaction().status());
-    client.send_replies();
+    send_ready(session);
 }
 
 void end_request_elsewhere(input_access session, const server_link* at)
 {
-    auto& home = session.home();
     for (const auto& each : session.lease().links) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
+        internal_messages out{session.home(), *each};
         if (session.work().now.has_failed() && !each->ledger.is_skipping()) {
             if (at && each.get() == session.lease().main_connection() &&
                 session.transaction().status() == 'I')
                 session.work().now.fail_on_main();
-            home.replies.parse({}, "pgtorii: another part of this request has failed");
-            each->ledger.expect(protocol::expected_kind::parse, internal_tag, true);
+            out.parse({}, "pgtorii: another part of this request has failed");
             each->statements.erase(std::string{});
         }
-        home.replies.sync();
-        each->ledger.expect(protocol::expected_kind::sync, internal_tag, true);
-        send_buffered(home, *each);
+        out.sync().send();
     }
 }
 

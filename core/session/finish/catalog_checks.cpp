@@ -19,8 +19,8 @@ using runtime::task;
 
 namespace {
 
-task<bool> run_checks(failure_access session, server_link& link,
-                      std::span<const std::string> state_queries)
+task<query_result> run_checks(failure_access session, server_link& link,
+                              std::span<const std::string> state_queries)
 {
     auto& refuses_limit = session.client().catalog().refuses_set_config;
     // Prepared checks would have to be closed before the next DO, which could list them.
@@ -29,19 +29,20 @@ task<bool> run_checks(failure_access session, server_link& link,
     check_options options{.limits_lock_waits = !refuses_limit,
                           .prepares = !follows_do && may_prepare_checks(session.record())};
     for (;;) {
-        session.work().own.rows.emplace();
+
         send_checks(session.home(), link, state_queries, options);
-        if (co_await finish_internal(session, link, query_purpose::state_check)) {
+        auto result = co_await finish_internal(session, link, query_purpose::state_check);
+        if (result) {
             if (!options.limits_lock_waits) refuses_limit = true;
-            co_return true;
+            co_return result;
         }
-        const auto& error = session.work().own.error;
+        const auto* const error = session.work().internal.last_error();
         const auto sqlstate = error ? error->sqlstate : std::string{};
         if (options.prepares) forget_prepared_checks(link);
         if ((sqlstate == "22012" || sqlstate == "42501") && options.prepares)
             options.prepares = false;
         else if (sqlstate != "42501" || !std::exchange(options.limits_lock_waits, false))
-            co_return false;
+            co_return result;
     }
 }
 
@@ -49,15 +50,14 @@ task<bool> run_checks(failure_access session, server_link& link,
 /// would follow shares its round trip.
 task<std::optional<routing::effect_check>> check_effects(failure_access session, server_link& link)
 {
-    auto& own = session.work().own;
+
     auto state = due_state_queries(session, link);
-    const bool has_answer = co_await run_checks(session, link, state.queries);
-    const auto rows = std::exchange(own.rows, std::nullopt).value_or(std::vector<std::string>{});
+    const auto result = co_await run_checks(session, link, state.queries);
+    const auto& rows = result.rows;
     std::array<std::string_view, 1> value;
-    if (!has_answer || rows.size() < 2 ||
-        !routing::read_row(std::as_bytes(std::span{rows[1]}), value))
+    if (!result || rows.size() < 2 || !routing::read_row(std::as_bytes(std::span{rows[1]}), value))
         co_return std::nullopt;
-    own.prefetched.emplace_back(routing::queries::effect_check, value[0]);
+    session.work().prefetched.emplace_back(routing::queries::effect_check, value[0]);
     save_state_rows(session.work(), link, std::move(state), std::span{rows}.subspan(2));
     co_return link.catalog_counters.take(value[0], session.home().loop.now());
 }
@@ -98,11 +98,7 @@ task<> check_catalog(failure_access session, server_link* link)
     }
     if (has_changed) co_await note_catalog_written(session);
     end_writes(session.client(), effects, session.caching());
-    add_ready(session.client(), session.stream(), session.transaction().status());
-    if (session.work().now.commit_wait.is_holding())
-        pass(session.client(), session.caching(), session.work(), session.home().replies.take());
-    else
-        session.client().send_replies();
+    send_ready(session);
 }
 
 }  // namespace pgtorii::core

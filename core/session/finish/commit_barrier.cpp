@@ -39,16 +39,13 @@ std::string as_transaction(std::string_view sql, const server_link& link)
 task<bool> run_barrier(failure_access session, server_link& link, std::chrono::seconds limit)
 {
     auto& client = session.client();
-    auto& own = session.work().own;
+
     co_await session.lease().wait_for_cancels(link, interruption::termination);
-    own.has_failed = own.was_wait_canceled = false;
+
     send_internal_query(session.home(), link, as_transaction(barrier_sql, link));
     runtime::deadline pause{client.events, event_pause};
     client.home.loop.arm(pause, limit);
-    bool is_connected = true;
-    const auto has_ended = [&] {
-        is_connected = !client.is_ending && pump_internal(session, link);
-        if (!is_connected || link.ledger.is_idle()) return true;
+    const auto cancel_if_due = [&] {
         // Closing the connection would leave the server process waiting.
         if (std::exchange(client.wants_cancel, false) || pause.has_passed()) {
             if (link.cancels_under_way == 0) session.lease().cancel(link);
@@ -56,10 +53,9 @@ task<bool> run_barrier(failure_access session, server_link& link, std::chrono::s
         }
         return false;
     };
-    co_await client.wait_until(has_ended, {.ends_at = interruption::none});
-    if (is_connected) co_return !own.has_failed && !own.was_wait_canceled;
-    link.residue.add(residue::broken);
-    co_return false;
+    const auto result =
+        co_await collect_result(session, link, interruption::termination, cancel_if_due);
+    co_return result && !result.was_wait_canceled;
 }
 
 task<bool> is_commit_confirmed(failure_access session, server_link* link)
@@ -69,9 +65,8 @@ task<bool> is_commit_confirmed(failure_access session, server_link* link)
     if (!link || session.client().is_over()) co_return is_only_slow;
     if (!is_only_slow) co_return co_await run_barrier(session, *link, barrier_timeout);
     const auto sql = as_transaction(hides_warning_sql, *link);
-    if (!co_await run_internal(session, *link, sql, query_purpose::state_check) ||
-        work.own.value != "t")
-        co_return true;
+    const auto is_hidden = co_await run_internal(session, *link, sql, query_purpose::state_check);
+    if (!is_hidden || is_hidden.value() != "t") co_return true;
     co_return co_await run_barrier(session, *link, slow_barrier_timeout);
 }
 

@@ -44,10 +44,7 @@ task<bool> abort_on_primary(connection_access session)
         session.record().tracker.ready(primary->status);
     }
     if (transaction.status() == 'I') session.work().portals.close_all();
-    if (!session.stream().drops_until_sync()) {
-        add_ready(session.client(), session.stream(), transaction.status());
-        session.client().send_replies();
-    }
+    if (!session.stream().drops_until_sync()) send_ready(session);
     co_return true;
 }
 

@@ -59,8 +59,7 @@ task<> wait_for_signals(failure_access session, server_link* link)
     const auto sent = std::exchange(work.process_ids->sent, {});
     for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
     if (work.now.awaits_catalog_check()) co_return;  // check_catalog() sends ReadyForQuery
-    add_ready(session.client(), session.stream(), session.transaction().status());
-    pass(session.client(), session.caching(), work, session.home().replies.take());
+    send_ready(session);
 }
 
 }  // namespace pgtorii::core

@@ -289,8 +289,7 @@ bool build_cached_reply(local_answer_access session, const cacheable_read& read,
     if (read.statement && (read.wants_description || read.needs_types))
         note_cached_types(session.client(), session.lease(), read, cached.description);
     update_portals(session, read);
-    if (!session.transaction().is_in_request())
-        add_ready(session.client(), session.stream(), session.transaction().status());
+    if (!session.transaction().is_in_request()) add_ready(session);
     return true;
 }
 

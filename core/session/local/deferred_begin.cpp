@@ -46,8 +46,7 @@ void answer_transaction_control(reply_access session, server_link& primary, cons
     complete_without_server(session, primary, statement.facts->first(), tag, status);
 
     add_completion(session.home(), session.record(), work, tag);
-    add_ready(session.client(), session.stream(), status);
-    client.send_replies();
+    send_ready(session);
     client.input.consume(request.bytes);
 }
 

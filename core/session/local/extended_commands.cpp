@@ -217,8 +217,7 @@ task<request_outcome> answer_leading_command(connection_access session, const un
         co_return request_outcome::pending;
     client.log_received(client.input.bytes().first(next->total()));
     client.input.consume(next->total());
-    add_ready(session.client(), session.stream(), session.transaction().status());
-    client.send_replies();
+    send_ready(session);
     co_return request_outcome::answered_locally;
 }
 

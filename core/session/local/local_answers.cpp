@@ -154,8 +154,7 @@ void answer_locally(local_answer_access session, const unit& request, const cens
             if (item.type == 'C') close_locally(session, item);
         }
     }
-    add_ready(session.client(), session.stream(), session.transaction().status());
-    session.client().send_replies();
+    send_ready(session);
     session.client().input.consume(request.bytes);
 }
 

@@ -3,6 +3,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/stage_access.hpp"
 #include "core/session/request/standby_error.hpp"
+#include "protocol/byte_reader.hpp"
 
 // Holds helpers that combine a session's server connections with its other parts.
 
@@ -51,10 +52,20 @@ inline void leave_standby(session_home& home, const lease& lease, unit_at_work& 
 }
 
 /// Builds the ReadyForQuery that ends a request, unless pgtorii has inserted the request's Sync.
-inline void add_ready(const client& client, client_stream& stream, char status)
+inline void add_ready(input_access session)
 {
-    if (stream.end_request(!client.last_sqlstate().empty()))
-        client.home.replies.ready_for_query(status);
+    if (session.stream().end_request(!session.client().last_sqlstate().empty()))
+        session.home().replies.ready_for_query(session.transaction().status());
+}
+
+/// Ends a request whose ReadyForQuery no server provides, and sends the replies that have been
+/// built.
+inline void send_ready(input_access session)
+{
+    add_ready(session);
+    auto& work = session.work();
+    if (!work.now.commit_wait.is_holding()) return session.client().send_replies();
+    work.unconfirmed_replies += protocol::as_text(session.home().replies.take());
 }
 
 /// Closes a server connection of the session, whose portals are then lost.

@@ -7,115 +7,152 @@
 
 namespace pgtorii::core {
 
+using protocol::expected_kind;
+
 namespace {
 
 constexpr std::string_view internal_name = "pgtorii: internal statement";
 
 }  // namespace
 
-void send_buffered(session_home& home, server_link& link)
+internal_messages& internal_messages::expect(expected_kind kind, std::uint32_t tag)
 {
-    auto& built = home.replies;
-    link.send(built.bytes());
-    built.clear();
+    link_.ledger.expect(kind, tag, consumer_);
+    return *this;
 }
 
-void send_internal_query(session_home& home, server_link& link, std::string_view sql)
+internal_messages& internal_messages::query(std::string_view sql)
 {
-    always_assert(home.replies.is_empty());
-    home.replies.query(sql);
-    send_buffered(home, link);
-    link.statements.erase(std::string{});
-    link.ledger.expect(protocol::expected_kind::query, internal_tag, true);
+    always_assert(out_.is_empty());
+    out_.query(sql);
+    link_.statements.erase(std::string{});
+    return expect(expected_kind::query);
 }
 
-void send_internal_sync(session_home& home, server_link& link)
+internal_messages& internal_messages::parse(std::string_view name, std::string_view sql,
+                                            std::span<const std::uint32_t> types, std::uint32_t tag)
 {
-    home.replies.sync();
-    send_buffered(home, link);
-    link.ledger.expect(protocol::expected_kind::sync, internal_tag, true);
+    out_.parse(name, sql, types);
+    return expect(expected_kind::parse, tag);
 }
 
-void append_internal_statement(session_home& home, server_link& link, std::string_view sql,
-                               std::uint32_t tag)
+internal_messages& internal_messages::bind(std::string_view portal, std::string_view statement)
 {
-    using protocol::expected_kind;
-    auto& out = home.replies;
+    out_.bind(portal, statement);
+    return expect(expected_kind::bind);
+}
+
+internal_messages& internal_messages::describe_statement(std::string_view name, std::uint32_t tag)
+{
+    out_.describe_statement(name);
+    return expect(expected_kind::describe_statement, tag);
+}
+
+internal_messages& internal_messages::describe_portal(std::string_view name)
+{
+    out_.describe_portal(name);
+    return expect(expected_kind::describe_portal);
+}
+
+internal_messages& internal_messages::execute(std::string_view portal)
+{
+    out_.execute(portal);
+    return expect(expected_kind::execute);
+}
+
+internal_messages& internal_messages::close_statement(std::string_view name)
+{
+    out_.close_statement(name);
+    return expect(expected_kind::close);
+}
+
+internal_messages& internal_messages::close_portal(std::string_view name)
+{
+    out_.close_portal(name);
+    return expect(expected_kind::close);
+}
+
+internal_messages& internal_messages::sync()
+{
+    out_.sync();
+    return expect(expected_kind::sync);
+}
+
+internal_messages& internal_messages::flush()
+{
+    out_.flush();
+    return *this;
+}
+
+internal_messages& internal_messages::run(std::string_view sql)
+{
     // If the previous internal statement failed, it is still prepared.
-    out.close_statement(internal_name);
-    out.parse(internal_name, sql).bind(internal_name, internal_name).execute(internal_name);
-    out.close_portal(internal_name).close_statement(internal_name);
-    for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::bind,
-                            expected_kind::execute, expected_kind::close, expected_kind::close})
-        link.ledger.expect(kind, tag, true);
+    close_statement(internal_name).parse(internal_name, sql);
+    bind(internal_name, internal_name).execute(internal_name);
+    return close_portal(internal_name).close_statement(internal_name);
 }
 
-void append_prepared_query(session_home& home, server_link& link, const std::string& name,
-                           std::string_view sql, std::uint32_t tag)
+internal_messages& internal_messages::run_each(std::span<const std::string> statements)
 {
-    using protocol::expected_kind;
-    auto& out = home.replies;
+    for (const auto& each : statements) run(each);
+    return *this;
+}
+
+internal_messages& internal_messages::run_prepared(const std::string& name, std::string_view sql)
+{
     const std::uint64_t content = std::hash<std::string_view>{}(sql);
-    if (auto& entry = link.statements[name];
+    if (auto& entry = link_.statements[name];
         entry.id != catalog_statement || entry.content != content) {
-        out.close_statement(name).parse(name, sql);
-        for (const auto kind : {expected_kind::close, expected_kind::parse})
-            link.ledger.expect(kind, internal_tag, true);
+        close_statement(name).parse(name, sql);
         entry = {.id = catalog_statement, .content = content};
     }
-    out.bind(internal_name, name).execute(internal_name).close_portal(internal_name);
-    for (const auto kind : {expected_kind::bind, expected_kind::execute, expected_kind::close})
-        link.ledger.expect(kind, tag, true);
+    return bind(internal_name, name).execute(internal_name).close_portal(internal_name);
 }
 
-void append_internal_parse(session_home& home, server_link& link, std::string_view sql)
+internal_messages& internal_messages::only_parse(std::string_view sql)
 {
-    using protocol::expected_kind;
-    home.replies.close_statement(internal_name)
-        .parse(internal_name, sql)
-        .close_statement(internal_name);
-    for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::close})
-        link.ledger.expect(kind, internal_tag, true);
+    return close_statement(internal_name).parse(internal_name, sql).close_statement(internal_name);
 }
 
-void replay_portal(session_home& home, server_link& link, const prepared_statement& statement,
-                   std::string_view arguments)
+internal_messages& internal_messages::run_portal(const prepared_statement& statement,
+                                                 std::string_view arguments)
 {
-    using protocol::expected_kind;
-    std::string bind(1, '\0');
-    bind.append(internal_name).append(1, '\0').append(arguments);
-    auto& out = home.replies;
-    out.close_statement(internal_name)
+    std::string body(1, '\0');
+    body.append(internal_name).append(1, '\0').append(arguments);
+    close_statement(internal_name)
         .parse(internal_name, statement.text, statement.parameter_types());
-    out.head('B', static_cast<std::uint32_t>(sizeof(std::uint32_t) + bind.size()));
-    out.raw(std::as_bytes(std::span{bind})).execute({}).close_statement(internal_name);
-    for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::bind,
-                            expected_kind::execute, expected_kind::close})
-        link.ledger.expect(kind, replay_tag, true);
-    send_buffered(home, link);
+    out_.head('B', static_cast<std::uint32_t>(sizeof(std::uint32_t) + body.size()));
+    out_.raw(std::as_bytes(std::span{body}));
+    return expect(expected_kind::bind).execute({}).close_statement(internal_name);
 }
 
-void fail_lost_commit(session_home& home, server_link& link)
+internal_messages& internal_messages::drop_statement(const std::string& name)
 {
-    append_internal_statement(home, link, "ROLLBACK", lost_commit_tag);
-    append_internal_statement(home, link, "pgtorii: the transaction of this COMMIT was lost",
-                              lost_commit_tag);
-    send_buffered(home, link);
+    close_statement(name);
+    link_.note_close_sent(name);
+    return *this;
 }
 
-void close_server_statement(session_home& home, server_link& link, const std::string& name)
+void internal_messages::send()
 {
-    home.replies.close_statement(name);
-    send_buffered(home, link);
-    link.note_close_sent(name);
-    link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
+    link_.send(out_.bytes());
+    out_.clear();
+}
+
+void internal_messages::queue()
+{
+    link_.output.append(out_.bytes());
+    out_.clear();
+}
+
+void send_buffered(session_home& home, server_link& link)
+{
+    internal_messages{home, link}.send();
 }
 
 void send_flush(session_home& home, unit_at_work& work, server_link& link)
 {
-    if (!work.now.take_flush()) return;
-    home.replies.flush();
-    send_buffered(home, link);
+    if (work.now.take_flush()) internal_messages{home, link}.flush().send();
 }
 
 void roll_back_on_standby(session_home& home, server_link& link)

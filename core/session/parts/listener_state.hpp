@@ -19,8 +19,7 @@ struct listener_state {
     subscription_ptr subscribed;
     /// Receives the notifications of the session's own connection while the channels move.
     std::unique_ptr<channel_transfer> transfer;
-    /// Receives the rows of the internal query that lists the channels.
-    std::optional<std::vector<std::string>> rows;
+
     /// While this timer is armed, the channels stay on the session's own connection.
     runtime::deadline delay;
     bool is_shared = false;

@@ -11,7 +11,7 @@ void log_replies(client& client, const unit_at_work& work, server_link& link,
                  std::span<const std::byte> bytes)
 {
     const auto verbosity = client.settings->log_backend_messages;
-    if (verbosity == config::message_detail::none || work.own.is_at_work) return;
+    if (verbosity == config::message_detail::none || work.internal.is_reading()) return;
     const auto name_of = [](char type) {
         return protocol::name_of(protocol::direction::from_server, type);
     };

@@ -37,8 +37,7 @@ unit read_request(input_access session)
         case drop: client.input.consume(next.bytes); break;
         case answer:
             client.input.consume(next.bytes);
-            add_ready(session.client(), session.stream(), session.transaction().status());
-            client.send_replies();
+            send_ready(session);
             if (!client.output.is_empty()) return {};
             break;
         case refuse:

@@ -83,8 +83,7 @@ void end_failed_retry(connection_access session, const unit& request,
         client.send_refusal();
     else if (!answer_refusal(session, request, messages))
         return;
-    add_ready(session.client(), session.stream(), session.transaction().status());
-    client.send_replies();
+    send_ready(session);
 }
 
 }  // namespace

@@ -71,8 +71,9 @@ task<> serve_command_segment(connection_access session, server_link& link, const
     if (co_await answer_command_messages(session, request) || session.client().is_over()) co_return;
     work.now.fail();
     session.record().tracker.failed();
-    append_internal_parse(session.home(), link, "pgtorii: another part of this request has failed");
-    send_buffered(session.home(), link);
+    internal_messages{session.home(), link}
+        .only_parse("pgtorii: another part of this request has failed")
+        .send();
     work.now.send_to(link.node());
     (void)co_await await_segment_replies(session, link);
 }

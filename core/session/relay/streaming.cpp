@@ -41,7 +41,7 @@ void prepare_embedded_query(pinning_access session, server_link& link,
     if (link.ledger.is_skipping() || session.transaction().status() == 'E') return;
     for (const auto& name :
          foreign_statements(session.record(), session.lease(), work, link, *work.facts))
-        close_server_statement(session.home(), link, name);
+        internal_messages{session.home(), link}.drop_statement(name).send();
     if (needs_earlier_snapshot(session.record(), session.transaction(), *work.facts))
         take_snapshot_in_request(session.home(), link);
     if (must_discard_sequences(session, link, work.facts))

@@ -16,7 +16,7 @@ constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
 bool may_wait_for_standbys(pinning_access session, const server_link& link)
 {
     return session.cluster().view->is_synchronous && session.record().tracker.unit_may_commit() &&
-           link.node() == session.lease().main_node() && !session.work().own.is_at_work;
+           link.node() == session.lease().main_node() && !session.work().internal.is_reading();
 }
 
 }  // namespace

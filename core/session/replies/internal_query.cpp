@@ -9,51 +9,63 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<bool> finish_internal(internal_query_access session, server_link& link, query_purpose purpose)
+task<query_result> collect_result(internal_query_access session, server_link& link,
+                                  interruption ends_at, std::function<bool()> must_stop)
+{
+    auto& replies = session.work().internal;
+    replies.begin_result();
+    bool is_complete = false;
+    const auto has_ended = [&] {
+        if (!pump_internal(session, link)) return true;
+        is_complete = link.ledger.is_idle();
+        return is_complete || (must_stop && must_stop());
+    };
+    co_await session.client().wait_until(has_ended, {.ends_at = ends_at});
+    auto result = replies.take_result();
+    if (!is_complete) link.residue.add(residue::broken);
+    result.has_succeeded &= is_complete;
+    co_return result;
+}
+
+task<query_result> finish_internal(internal_query_access session, server_link& link,
+                                   query_purpose purpose)
 {
     auto& client = session.client();
-    auto& own = session.work().own;
-    own.has_failed = false;
-    own.value.clear();
-    own.error.reset();
     const auto began = client.home.loop.now();
-    std::optional<runtime::deadline> grace;
-    bool can_continue = true;
-    const auto has_ended = [&] {
+    runtime::deadline grace{client.events, event_pause};
+    const auto is_late = [&] {
+        if (!client.is_served) return client.is_timed_out();
         // If the client has disconnected, give the query another second, so that the server
         // connection stays reusable.
-        if (client.is_served && client.is_gone && !grace)
-            client.home.loop.arm(grace.emplace(client.events, event_pause),
-                                 std::chrono::seconds{1});
-        const bool is_late =
-            client.is_served ? grace && grace->has_passed() : client.is_timed_out();
-        can_continue = !is_late && pump_internal(session, link);
-        return !can_continue || link.ledger.is_idle();
+        if (client.is_gone && !grace.is_armed() && !grace.has_passed())
+            client.home.loop.arm(grace, std::chrono::seconds{1});
+        return grace.has_passed();
     };
-    co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
-    can_continue = can_continue && link.ledger.is_idle();
-    if (!can_continue) link.residue.add(residue::broken);
+    auto result = co_await collect_result(session, link, interruption::termination, is_late);
     session.cluster().counters.count_internal(purpose, client.home.loop.now() - began);
-    co_return can_continue && !own.has_failed;
+    co_return result;
 }
 
-task<bool> run_internal(internal_query_access session, server_link& link, std::string_view sql,
-                        query_purpose purpose)
+task<query_result> run_internal(internal_query_access session, server_link& link,
+                                std::string_view sql, query_purpose purpose)
 {
     send_internal_query(session.home(), link, sql);
-    co_return co_await finish_internal(session, link, purpose);
+    return finish_internal(session, link, purpose);
 }
 
-task<bool> run_state_query(internal_query_access session, server_link& link, std::string_view sql)
+task<std::optional<std::string>> run_state_query(internal_query_access session, server_link& link,
+                                                 std::string_view sql)
 {
-    auto& own = session.work().own;
+    auto& prefetched = session.work().prefetched;
     const auto known =
-        std::ranges::find(own.prefetched, sql, &std::pair<std::string, std::string>::first);
-    if (known == own.prefetched.end() || &link != session.lease().main_connection())
-        co_return co_await run_internal(session, link, sql, query_purpose::state_check);
-    own.value = std::move(known->second);
-    own.prefetched.erase(known);
-    co_return true;
+        std::ranges::find(prefetched, sql, &std::pair<std::string, std::string>::first);
+    if (known == prefetched.end() || &link != session.lease().main_connection()) {
+        const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
+        co_return result ? std::optional{result.value()} : std::nullopt;
+    }
+    auto value = std::move(known->second);
+    prefetched.erase(known);
+    co_return value;
 }
 
 }  // namespace pgtorii::core

@@ -23,8 +23,9 @@ void send_results(client& client, cache_state& caching, unit_at_work& work)
 void note_mark(unit_at_work& work, server_link& link, char type, std::span<const std::byte> body,
                const protocol::step& reply)
 {
-    const bool is_mark = reply.tag == mark_tag;
-    if (!work.commit.awaits_mark() || link.node() != work.now.node() || reply.tag == baseline_tag)
+    const bool is_mark = reply.consumer == consumer::commit_mark;
+    if (!work.commit.awaits_mark() || link.node() != work.now.node() ||
+        reply.consumer == consumer::counter_baseline)
         return;
     if (!reply.failed && !(is_mark && (type == 'D' || type == 'C'))) return;
     work.commit.on_mark(type == 'D' ? commit_mark::read(body) : std::nullopt);
@@ -40,7 +41,8 @@ bool take_marked_reply(reply_access session, server_link& link, std::span<const 
     const auto header = *protocol::peek_header(message);
     const char type = header.type;
     note_mark(work, link, type, message.subspan(protocol::frame_header::size), reply);
-    if (reply.tag == converted_tag && (type == '1' || type == '2' || type == 'n')) return false;
+    if (reply.consumer == consumer::converted_query && (type == '1' || type == '2' || type == 'n'))
+        return false;
     const auto parameter =
         is_for_client ? protocol::as_text(message) : std::string_view{work.told_instead};
     const bool is_end = type == 'Z' && !reply.swallowed;
@@ -51,7 +53,7 @@ bool take_marked_reply(reply_access session, server_link& link, std::span<const 
         work.held_results.starts_with('T') &&
         protocol::peek_header(std::as_bytes(std::span{work.held_results}))->total() ==
             work.held_results.size();
-    if (type == 'E' && reply.tag == converted_tag && is_only_described &&
+    if (type == 'E' && reply.consumer == consumer::converted_query && is_only_described &&
         (routing::writes_rows(work.facts->first()) || work.facts->first().has_modifying_with))
         work.held_results.clear();
 

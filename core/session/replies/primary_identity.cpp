@@ -6,10 +6,10 @@
 
 namespace pgtorii::core {
 
-std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link)
+std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link,
+                                            const query_result& result)
 {
-    const auto& own = session.work().own;
-    auto run = own.has_failed ? std::nullopt : primary_run::read(own.value);
+    auto run = result ? primary_run::read(result.value()) : std::nullopt;
     if (!run) return run;
     run->node = link.node();
     run->number = session.cluster().runs.number_of(*run);
@@ -18,10 +18,10 @@ std::optional<primary_run> read_primary_run(internal_query_access session, const
 
 runtime::task<bool> query_primary_run(internal_query_access session, server_link& link)
 {
-    (void)co_await run_internal(session, link, primary_run::sql());
+    const auto result = co_await run_internal(session, link, primary_run::sql());
     if (link.is_broken()) co_return false;
     const auto now = session.home().loop.now();
-    const auto run = read_primary_run(session, link);
+    const auto run = read_primary_run(session, link, result);
     if (run && run->allows_marks) {
         link.run = std::make_unique<primary_run>(*run);
         link.run_seen_at = now;
@@ -38,9 +38,10 @@ runtime::task<bool> query_primary_run(internal_query_access session, server_link
                                     session.client().database(), link.node()),
              .detail = run ? "PUBLIC needs the EXECUTE privilege on pg_logical_emit_message() and "
                              "txid_current_if_assigned()."
-                           : session.work().own.value});
+                       : result ? result.value()
+                                : session.work().internal.error_message()});
     }
-    session.work().own.error.reset();
+    session.work().internal.take_error();
     co_return true;
 }
 

@@ -16,8 +16,9 @@ inline bool lacks_primary_run(const client& client, const lease& lease, const se
 }
 
 /// Parses the identity of the primary's run (since its last start or promotion) from the result of
-/// the last internal query. Returns nullopt if that failed.
-std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link);
+/// its query. Returns nullopt if that has failed.
+std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link,
+                                            const query_result& result);
 
 /// Queries the primary's run and stores it in `link`, or logs why commits cannot be resolved.
 /// Returns false if the connection is lost.

@@ -63,11 +63,11 @@ bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> bo
 {
     const auto notice = protocol::read_error(body);
     if (signal_for_warning(client, work, notice, reply)) return false;
-    const bool is_internal = is_internal_reply || work.own.is_at_work;
+    const bool is_internal = is_internal_reply || work.internal.is_reading();
     // Test the routine, because the message may be translated. This routine raises only warnings.
     if (notice.routine == "SyncRepWaitForLSN") {
         if (is_internal) {
-            work.own.was_wait_canceled = true;
+            if (auto* const result = work.internal.result()) result->was_wait_canceled = true;
         } else {
             work.now.commit_wait.note(commit_wait::sign::warning);
             if (work.retry_buffer.can_retry()) release_held_replies(client, work);
@@ -92,16 +92,6 @@ constexpr bool is_inspected(char type)
     }
 }
 
-/// Saves the first column of a row of an internal query.
-void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
-{
-    if (work.own.rows) work.own.rows->emplace_back(protocol::as_text(body));
-    if (body.size() < 6) return;
-    const auto length = protocol::read_uint32(body.data() + 2);
-    if (length > body.size() - 6) return;  // NULL has all bits set
-    work.own.value.assign(reinterpret_cast<const char*>(body.data()) + 6, length);
-}
-
 /// Records the result type from a RowDescription or NoData.
 void note_described(unit_at_work& work, server_link& link, char type,
                     std::span<const std::byte> body, const protocol::step& reply)
@@ -114,8 +104,8 @@ void note_described(unit_at_work& work, server_link& link, char type,
     const auto shape = [type, body] {
         return type == 'T' ? protocol::shape_of_row(body) : no_result_shape;
     };
-    if (reply.tag == internal_tag) {
-        work.own.shape = shape();
+    if (reply.consumer == consumer::internal && reply.tag == 0) {
+        if (auto* const result = work.internal.result()) result->shape = shape();
         return;
     }
     work.described.answered(reply.tag, [&](const prepared_ptr& statement) {
@@ -154,7 +144,8 @@ bool on_application_name(client& client, const lease& lease, unit_at_work& work,
                          std::string_view value, const protocol::step& reply)
 {
     link.application_name = value;
-    if ((work.own.is_at_work && !work.own.reports_parameters) || &link != lease.main_connection())
+    if ((work.internal.is_reading() && !work.internal.reports_parameters()) ||
+        &link != lease.main_connection())
         return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;
@@ -205,8 +196,9 @@ bool on_parameter(reply_access session, server_link& link, std::span<const std::
     // At any Sync, even an internal one, the server reports changes made by the client's
     // statements.
     const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
-    const auto& own = session.work().own;
-    if ((own.is_at_work || is_internal_reply) && !own.reports_parameters) return false;
+    const auto& internal = session.work().internal;
+    if ((internal.is_reading() || is_internal_reply) && !internal.reports_parameters())
+        return false;
     session.client().note_parameter(parameter->name, parameter->value);
     session.transaction().require_primary();  // it reports the setting at transaction end
     session.work().commit.has_reported_parameter = true;
@@ -240,7 +232,8 @@ void on_completed(reply_access session, server_link& link, const protocol::step&
         else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
             apply_assignments(session, assignments);
     };
-    if (reply.kind == protocol::expected_kind::query || reply.tag == converted_tag) {
+    if (reply.kind == protocol::expected_kind::query ||
+        reply.consumer == consumer::converted_query) {
         const auto index = work.now.statement_index++;
         if (!work.now.has_effects || !work.facts || index >= work.facts->statements.size()) return;
         const auto& facts = work.facts->statements[index];
@@ -310,13 +303,11 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
     switch (type) {
     case 'D':
         if (!is_internal_reply) return true;
-        note_internal_value(work, body);
-        if (reply.tag == baseline_tag) {
-            (void)link.catalog_counters.take(work.own.value, session.home().loop.now());
-            return false;
-        }
-        if (auto* const listener = session.lease().listener(); listener && listener->rows)
-            listener->rows->push_back(work.own.value);
+        if (reply.consumer == consumer::counter_baseline)
+            (void)link.catalog_counters.take(first_column(protocol::as_text(body)).value_or(""),
+                                             session.home().loop.now());
+        else if (auto* const result = work.internal.result())
+            result->rows.emplace_back(protocol::as_text(body));
         return false;
     case 'Z': {
         const auto status = protocol::read_ready_for_query(body);
@@ -448,8 +439,8 @@ std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
         at = std::min(link.skip_bytes, bytes.size());
         link.skip_bytes -= at;
         if (!link.skip_is_forwarded) unsent_from = at;
-        if (auto& rows = work.own.rows; rows && !rows->empty())
-            rows->back().append(protocol::as_text(bytes.first(at)));
+        if (auto* const result = work.internal.result(); result && !result->rows.empty())
+            result->rows.back().append(protocol::as_text(bytes.first(at)));
         if (link.skip_bytes == 0 && client.has_held_notices()) {
             pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at;
@@ -480,7 +471,7 @@ std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
                             protocol::name_of(protocol::direction::from_server, header->type)));
             return std::nullopt;
         }
-        if (reply.tag == begin_tag && header->type == 'E') [[unlikely]] {
+        if (reply.consumer == consumer::prelude && header->type == 'E') [[unlikely]] {
             if (reply.is_fatal) (void)on_error(session, link, body, reply);
             return std::nullopt;
         }
@@ -602,9 +593,9 @@ bool pump_replies(internal_query_access session, server_link& link)
 
 bool pump_internal(internal_query_access session, server_link& link)
 {
-    session.work().own.is_at_work = true;
+    session.work().internal.set_reading(true);
     const bool can_continue = pump_replies(session, link);
-    session.work().own.is_at_work = false;
+    session.work().internal.set_reading(false);
     return can_continue;
 }
 

@@ -22,7 +22,7 @@ bool pump_connection(internal_query_access session, server_link& link, Feed feed
         if (!link.flush()) return false;
         bool has_progressed = feed();
         client.flush();
-        const bool takes_replies = client.output.is_empty() || work.own.is_at_work;
+        const bool takes_replies = client.output.is_empty() || work.internal.is_reading();
         if (takes_replies && link.transport.is_readable()) {
             if (!session.replies().read(link)) return false;
             has_progressed = true;

@@ -53,7 +53,8 @@ bool on_fatal_error(reply_access session, server_link& link, const protocol::err
     // the session may have been busy on another server.
     const bool ends_session =
         is_main ? !is_unclear : fields.sqlstate == "25P04" && !session.work().retry_buffer.is_due();
-    if (ends_session && !session.work().own.is_at_work && session.transaction().is_in_request()) {
+    if (ends_session && !session.work().internal.is_reading() &&
+        session.transaction().is_in_request()) {
         if (session.work().retry_buffer.can_retry())
             release_held_replies(session.client(), session.work());
         session.client().has_sent_fatal = true;
@@ -212,21 +213,14 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
     if (reply.is_fatal && link.node() == work.now.node() &&
         work.retry_buffer.schedule_for_error(code))
         return on_fatal_error(session, link, fields);
-    const bool prepares =
-        reply.kind == protocol::expected_kind::parse ||
-        (reply.kind == protocol::expected_kind::describe_statement && !work.own.is_at_work);
-    if (reply.tag == baseline_tag && !reply.is_fatal) {
+
+    if (reply.consumer == consumer::counter_baseline && !reply.is_fatal) {
         // The cancel request was meant for the client's statement, which the server runs next.
         session.client().wants_cancel |= code == "57014";
         return false;
     }
-    const bool is_reported_to_client = reply.tag == replay_tag || reply.tag == mark_tag ||
-                                       reply.tag == baseline_tag || reply.tag == lost_commit_tag ||
-                                       (prepares && reply.tag != internal_tag);
-    if (is_internal_reply && !is_reported_to_client) {
-        work.own.has_failed = true;
-        work.own.value = fields.message.value_or(std::string_view{});
-        work.own.error = std::make_unique<protocol::pg_error>(fields.to_error());
+    if (reply.consumer == consumer::internal || reply.consumer == consumer::prelude) {
+        work.internal.fail(fields.to_error());
         return false;
     }
     if (reply.is_fatal) return on_fatal_error(session, link, fields);
@@ -270,7 +264,7 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
                              reply.kind == protocol::expected_kind::execute
                                  ? work.executes.find(reply.tag)
                                  : statement_of_reply(work, reply));
-    if (reply.tag == mark_tag && (code == "42501" || code == "26000"))
+    if (reply.consumer == consumer::commit_mark && (code == "42501" || code == "26000"))
         report_refused_mark(session.client(), work, link, fields);
     // The schema has changed unnoticed, so statements prepared from now on must not be shared with
     // older ones.
@@ -279,7 +273,7 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
         session.client().catalog().reread();
         ++session.client().catalog().generation;
     }
-    if (reply.tag == lost_commit_tag) {
+    if (reply.consumer == consumer::lost_commit) {
         if (const auto lost = session.transaction().take_end())
             report_rollback(session.client(), work, *lost);
     } else if (code == "25P02" || code == "3B001") {

@@ -67,7 +67,7 @@ task<bool> replay_transaction(replay_access session, server_link& link)
         // The previous statement may end with a comment.
         sql.append(sql.empty() ? "" : "\n;").append(each);
         if (is_one_query && &each != &statements.back()) continue;
-        if (can_continue) can_continue = co_await run_internal(session, link, sql);
+        if (can_continue && !co_await run_internal(session, link, sql)) can_continue = false;
         sql.clear();
     }
     if (is_standby && link.status != 'I')
@@ -93,9 +93,8 @@ task<bool> resume_displaced(replay_access session, server_link& link)
     // Ask for the isolation level, because it may come from the defaults of the role or the
     // database.
     const auto sql = session.work().reads.savepoint_statements() + "SHOW transaction_isolation";
-    if (!co_await run_internal(session, link, sql)) co_return false;
-    const auto& level = session.work().own.value;
-    co_return level == "read committed" || level == "read uncommitted";
+    const auto level = co_await run_internal(session, link, sql);
+    co_return level && (level.value() == "read committed" || level.value() == "read uncommitted");
 }
 
 }  // namespace pgtorii::core

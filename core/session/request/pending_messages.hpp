@@ -71,8 +71,7 @@ public:
     }
 
 private:
-    /// Tags wrap around after this value. It is far above the number of unanswered messages, and
-    /// below the tags of internal messages.
+    /// Tags wrap around after this value. It is far above the number of unanswered messages.
     static constexpr std::uint32_t tag_max = 0x7fff'ffff;
     static constexpr std::size_t move_count_min = 1024;
 

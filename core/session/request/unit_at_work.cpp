@@ -89,11 +89,10 @@ void unit_at_work::clear()
     question = nullptr;
     long_text.reset();
     for (auto* const text : {&query_text, &effects_text, &told_instead, &held_results,
-                             &held_completion, &own.value, &own.refused_setting})
+                             &held_completion, &refused_setting})
         clear_text(*text);
-    own.error = nullptr;
-    own.rows.reset();
-    own.prefetched.clear();
+    internal = {};
+    prefetched.clear();
     lost_error = nullptr;
     drained_bytes = 0;
     transaction_began = {};

@@ -5,6 +5,7 @@
 #include "core/prepared/prepared_statements.hpp"
 #include "core/prepared/request_names.hpp"
 #include "core/runtime/loop/deadlines.hpp"
+#include "core/session/request/internal_replies.hpp"
 #include "core/session/request/pending_messages.hpp"
 #include "core/session/request/pipeline.hpp"
 #include "core/session/request/process_id_state.hpp"
@@ -48,25 +49,6 @@ struct unit_route {
     routing::decision choice;
 };
 
-/// What servers answer to messages of our own.
-struct own_work {
-    bool is_at_work = false;  ///< What the link at work says is ours. Never while somebody waits.
-    bool has_failed = false;
-    bool reports_parameters = false;  ///< The client receives each ParameterStatus nevertheless.
-    bool was_wait_canceled = false;   ///< See commit_wait.
-    std::uint64_t shape = 0;          ///< Of what our Describe has told last.
-    std::string value;                ///< First column of the last row.
-    /// While this is set, it collects the body of each DataRow, however long.
-    std::optional<std::vector<std::string>> rows;
-    /// Queries that were sent ahead to the primary since the last request, and their values.
-    std::vector<std::pair<std::string, std::string>> prefetched;
-    /// Why it has failed; null: the link is lost.
-    std::unique_ptr<protocol::pg_error> error;
-    /// The statement by which a setting should have been made again, and which a server has
-    /// refused; empty: none.
-    std::string refused_setting;
-};
-
 /// What a session keeps of a unit while it serves it. It is the worker's, and a session without
 /// work has none: there are as many as units under way, however many clients are idle.
 struct unit_at_work {
@@ -91,7 +73,11 @@ struct unit_at_work {
     request_progress now;
     std::unique_ptr<core::pipeline> pipeline;  ///< Null unless requests are sent ahead.
     core::retry_buffer retry_buffer;
-    own_work own;
+    internal_replies internal;
+    /// Queries that were sent ahead to the primary since the last request, and their values.
+    std::vector<std::pair<std::string, std::string>> prefetched;
+    /// The statement that should have replayed a setting, if a server has refused it.
+    std::string refused_setting;
     statement_timer timer;
     // These five last as long as the transaction.
     commit_tracker commit;

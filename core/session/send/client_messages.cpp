@@ -106,11 +106,8 @@ void emulate_earlier_reads(session_home& home, const transaction& transaction,
                            const unit_at_work& work, server_link& link)
 {
     const auto* const sql = transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
-    if (work.now.has_executed)
-        append_internal_statement(home, link, sql, internal_tag);
-    else
-        append_internal_parse(home, link, sql);
-    send_buffered(home, link);
+    internal_messages out{home, link};
+    (work.now.has_executed ? out.run(sql) : out.only_parse(sql)).send();
 }
 
 }  // namespace
@@ -229,9 +226,7 @@ void note_execute(send_access session, server_link& link, const request_message&
     const auto sql = rewrite_query(session, link, text.substr(0, text.find('\0')));
     if (!sql) return false;
     session.work().commit.give_up();
-    link.ledger.expect(protocol::expected_kind::query);
-    session.home().replies.query(*sql);
-    send_buffered(session.home(), link);
+    internal_messages{session.home(), link, consumer::client}.query(*sql).send();
     return true;
 }
 
@@ -325,7 +320,7 @@ void enter_request(unit_at_work& work)
     work.bound.clear();
     work.described.clear();
     work.effects_text.clear();
-    work.own.prefetched.clear();
+    work.prefetched.clear();
     work.now = {};
     if (!work.commit.is_enabled()) return;
     work.commit.begin_request();

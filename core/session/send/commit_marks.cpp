@@ -46,30 +46,25 @@ commit_tracker::step next_step(send_access session, const server_link& link, boo
 void send_mark(session_home& home, unit_at_work& work, server_link& link, commit_tracker::step step)
 {
     const bool withholds = step == commit_tracker::step::mark_and_withhold;
-    using enum protocol::expected_kind;
+    internal_messages out{home, link, consumer::commit_mark};
     const std::string name = mark_statement_name;
     if (auto& entry = link.statements[name]; entry.id != mark_statement) {
-        home.replies.close_statement(name).parse(name, commit_mark::sql);
-        for (const auto kind : {close, parse}) link.ledger.expect(kind, mark_tag, true);
+        out.close_statement(name).parse(name, commit_mark::sql);
         entry = {.id = mark_statement};
         link.note_brought(name);
     }
-    home.replies.bind(name, name).execute(name).close_portal(name);
-    for (const auto kind : {bind, execute, close}) link.ledger.expect(kind, mark_tag, true);
-    if (withholds) home.replies.flush();
-    send_buffered(home, link);
+    out.bind(name, name).execute(name).close_portal(name);
+    if (withholds) out.flush();
+    out.send();
     if (withholds) link.withhold();
     work.now.has_commit_mark = true;
 }
 
 void send_as_extended(session_home& home, server_link& link, std::string_view sql)
 {
-    using enum protocol::expected_kind;
-    home.replies.parse({}, sql).bind({}, {}).describe_portal({}).execute({}).close_portal({});
-    send_buffered(home, link);
-    for (const auto kind : {parse, bind, describe_portal, execute})
-        link.ledger.expect(kind, converted_tag);
-    link.ledger.expect(close, internal_tag, true);
+    internal_messages out{home, link, consumer::converted_query};
+    out.parse({}, sql).bind({}, {}).describe_portal({}).execute({});
+    out.to(consumer::internal).close_portal({}).send();
     link.statements[{}] = {.id = unknown_statement};
 }
 
@@ -127,9 +122,7 @@ bool send_marked_query(send_access session, server_link& link, std::span<const s
     if (!is_commit) send_as_extended(home, link, sql);
     send_mark(home, work, link, step);
     if (is_commit) send_as_extended(home, link, sql);
-    home.replies.sync();
-    send_buffered(home, link);
-    link.ledger.expect(protocol::expected_kind::sync);
+    internal_messages{home, link, consumer::client}.sync().send();
     link.is_corked = false;
     (void)link.flush();  // the next read detects a failure
     return true;

@@ -49,14 +49,14 @@ std::string guard_sql(const server_link& link, std::span<const std::string> name
                              count, condition);
 }
 
-void add_effect_check(session_home& home, server_link& link, std::span<const std::string> names,
-                      bool limits_lock_waits, std::uint32_t tag)
+void add_effect_check(internal_messages& out, const server_link& link,
+                      std::span<const std::string> names, bool limits_lock_waits)
 {
-    append_internal_statement(home, link, guard_sql(link, names, limits_lock_waits), tag);
+    out.run(guard_sql(link, names, limits_lock_waits));
     if (names.empty())
-        append_internal_statement(home, link, routing::queries::effect_check, tag);
+        out.run(routing::queries::effect_check);
     else
-        append_prepared_query(home, link, names.front(), routing::queries::effect_check, tag);
+        out.run_prepared(names.front(), routing::queries::effect_check);
 }
 
 /// Returns true if a check for catalog changes will follow the current request. After known DDL it
@@ -84,19 +84,16 @@ void send_checks(session_home& home, server_link& link, std::span<const std::str
     const auto names = std::span{check_names()}.first(!options.prepares       ? 0
                                                       : state_queries.empty() ? 1
                                                                               : 2);
-    add_effect_check(home, link, names, options.limits_lock_waits, internal_tag);
+    internal_messages out{home, link};
+    add_effect_check(out, link, names, options.limits_lock_waits);
     // End the transaction, so that the state check does not see the local lock_timeout. No Sync is
     // used, because the check must be skipped after a timeout.
-    if (options.limits_lock_waits && !state_queries.empty()) {
-        for (const auto* const sql : {"BEGIN", "COMMIT"})
-            append_internal_statement(home, link, sql, internal_tag);
-    }
+    if (options.limits_lock_waits && !state_queries.empty()) out.run("BEGIN").run("COMMIT");
     if (names.size() > 1) {
-        append_prepared_query(home, link, names.back(), state_queries.front(), internal_tag);
+        out.run_prepared(names.back(), state_queries.front());
         state_queries = state_queries.subspan(1);
     }
-    for (const auto& sql : state_queries) append_internal_statement(home, link, sql, internal_tag);
-    send_internal_sync(home, link);
+    out.run_each(state_queries).sync().send();
 }
 
 bool may_prepare_checks(const session_record& record)
@@ -117,20 +114,17 @@ void queue_counter_baseline(analysis_access session, server_link& link)
 {
     if (!needs_effect_analysis(session.client(), session.lease()) || !expects_effect_check(session))
         return;
-    link.is_corked = true;
+    internal_messages out{session.home(), link, consumer::counter_baseline};
     if (link.catalog_counters.loses_reported_rows()) {
         // The backend sends a statistics report that is due after the next transaction. Let that be
         // an empty one.
-        append_internal_statement(session.home(), link, "SELECT WHERE false", baseline_tag);
-        send_internal_sync(session.home(), link);
+        out.run("SELECT WHERE false").sync();
     }
     // Preparing the check here would show it to a request that lists prepared statements.
     const auto names =
         std::span{check_names()}.first(is_check_prepared(link, check_names().front()) ? 1 : 0);
-    add_effect_check(session.home(), link, names, !session.client().catalog().refuses_set_config,
-                     baseline_tag);
-    send_internal_sync(session.home(), link);
-    link.is_corked = false;
+    add_effect_check(out, link, names, !session.client().catalog().refuses_set_config);
+    out.sync().queue();
 }
 
 }  // namespace pgtorii::core

@@ -3,6 +3,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/checkout/sequence_values.hpp"
+#include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/canceled_waits.hpp"
@@ -34,7 +35,7 @@ void expect_queued_messages(send_access session, server_link& link,
         note_message_sent(session, link, item, is_on_standby);
         if (needs_internal_describe(item, bytes.subspan(item.offset + item.total)))
             link.ledger.expect(protocol::expected_kind::describe_statement,
-                               work.described.add(item.statement), true);
+                               work.described.add(item.statement), consumer::replay);
     }
 }
 

@@ -87,26 +87,15 @@ bool may_retry_in_transaction(inspection_access session, const unit& request)
 
 void queue_begin(send_access session, server_link& link)
 {
-    using protocol::expected_kind;
-    const auto messages_of = [](std::string_view sql) {
-        return protocol::message_buffer{}.parse({}, sql).bind({}, {}).execute({}).take();
-    };
-    constexpr std::string_view plain_sql = "BEGIN";
-    static const auto plain = messages_of(plain_sql);
-    if (const auto sql = session.record().tracker.modes().begin_statement(false); sql == plain_sql)
-        link.output.append(plain);
-    else
-        link.output.append(messages_of(sql));
-    for (const auto kind : {expected_kind::parse, expected_kind::bind, expected_kind::execute})
-        link.ledger.expect(kind, begin_tag, true);
+    internal_messages out{session.home(), link, consumer::prelude};
+    out.parse({}, session.record().tracker.modes().begin_statement(false)).bind({}, {}).execute({});
     const auto& items = session.work().items;
     // A later Bind of the unnamed statement must not run this BEGIN.
     if (!items.empty() && (items.front().type != 'P' || items.front().name_bytes > 0)) {
-        static const auto closing = protocol::message_buffer{}.close_statement({}).take();
-        link.output.append(closing);
-        link.ledger.expect(expected_kind::close, begin_tag, true);
+        out.close_statement({});
         link.statements.erase(std::string{});
     }
+    out.queue();
     session.transaction().end_deferral();
     session.work().now.has_sent_deferred_begin = true;
     session.cluster().counters.count(link.node(), routing::statement_class::other);

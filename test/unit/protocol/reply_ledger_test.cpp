@@ -32,7 +32,10 @@ struct conversation {
     reply_ledger ledger;
     std::uint32_t next_tag = 1;
 
-    void sends(kind what, bool swallow = false) { ledger.expect(what, next_tag++, swallow); }
+    void sends(kind what, bool swallow = false)
+    {
+        ledger.expect(what, next_tag++, swallow ? consumer::internal : consumer::client);
+    }
 
     step gets(char type, std::string_view severity = "ERROR")
     {

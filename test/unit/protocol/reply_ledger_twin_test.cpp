@@ -241,7 +241,8 @@ private:
         wire_.push_back({letter, tag});
         if (letter == 'c' || letter == 'f') return ledger_.copy_ended();
         if (letter == 'd') return;
-        const bool is_noted = ledger_.expect(kind_of(letter), tag, tag % 5 == 0);
+        const bool is_noted = ledger_.expect(kind_of(letter), tag,
+                                             tag % 5 == 0 ? consumer::internal : consumer::client);
         if (is_noted) owed_.insert(tag);
     }
 
