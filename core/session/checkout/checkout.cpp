@@ -3,8 +3,7 @@
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/inline_reset.hpp"
 #include "core/session/checkout/lost_transaction.hpp"
-#include "core/session/checkout/outdated_plans.hpp"
-#include "core/session/checkout/state_replay.hpp"
+#include "core/session/checkout/setup_steps.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
@@ -20,20 +19,6 @@ namespace pgtorii::core {
 using runtime::task;
 
 namespace {
-
-/// Returns true if the connection is idle and has the session's state, so that a plain read can be
-/// sent at once.
-bool is_ready_for_read(const session_record& record, const transaction& transaction,
-                       const lease& lease, const server_link& link)
-{
-    const bool is_free = transaction.status() == 'I' && link.status == 'I' &&
-                         link.ledger.is_idle() && link.cancels_under_way == 0 &&
-                         !link.residue.has(residue::late_cancel);
-    const bool has_session_state = link.settings_version == record.settings.version() &&
-                                   link.custom_names == record.custom_names;
-    return is_free && has_session_state &&
-           (link.node() == lease.main_node() || link.isolation == link_isolation::read_committed);
-}
 
 /// Reports to the client that the connection was lost before any of the request was sent.
 void report_lost_connection(failure_access session, server_link& link)
@@ -82,13 +67,8 @@ server_link* check_out_at_once(connection_access session, const unit& request,
         (void)lease.take_idle(lease.budget_of(route.node));
     auto* link = route.node >= 0 ? lease.connection_to(route.node) : nullptr;
     if (!link) return nullptr;
-    const bool is_plain = session.work().way.plain_read && request.type == unit::kind::query &&
-                          !session.cluster().cache;
-    if (!is_plain || !is_ready_for_read(session.record(), session.transaction(), lease, *link) ||
-        must_discard_plans(session.client(), lease, session.work(), *link)) {
-        link = ready_connection(session, route.node, may_reset_inline(session, request, *link));
-        if (!link || must_check_result_type(session, request, *link)) return nullptr;
-    }
+    link = ready_connection(session, route.node, may_reset_inline(session, request, *link));
+    if (!link || must_check_result_type(session, request, *link)) return nullptr;
     return is_route_outdated(session.client(), session.transaction(), lease, route, *link) ? nullptr
                                                                                            : link;
 }

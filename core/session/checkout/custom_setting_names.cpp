@@ -216,15 +216,6 @@ bool exposes_foreign_settings(inspection_access session, const server_link& link
            would_pin_to_foreign_settings(session, link);
 }
 
-bool has_suitable_custom_settings(inspection_access session, const server_link& link)
-{
-    if (link.custom_names == session.record().custom_names || session.lease().is_exclusive)
-        return true;
-    if (exposes_foreign_settings(session, link)) return false;
-    return link.status != 'I' ||
-           link.custom_names.statement_for(session.record().custom_names).empty();
-}
-
 task<> define_custom_settings(replay_access session, server_link& link)
 {
     const auto sql = link.custom_names.statement_for(session.record().custom_names);

@@ -24,8 +24,7 @@ bool has_run_only_settings(inspection_access session, const server_link& link);
 /// Returns true if the client may use a portal on a standby that has run only settings. The unnamed
 /// portal of such a statement has run to its end.
 bool needs_portal_on(const unit_at_work& work, int node);
-/// Returns true if the custom settings defined on `link` suit the current request as they are.
-bool has_suitable_custom_settings(inspection_access session, const server_link& link);
+
 /// Defines the session's custom settings on a connection that is outside a transaction. Errors are
 /// ignored: a server that rejects a name (an extension has reserved the prefix) would reject it
 /// again.

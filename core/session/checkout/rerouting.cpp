@@ -1,5 +1,6 @@
 #include "core/session/checkout/rerouting.hpp"
 
+#include "core/session/checkout/setup_steps.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/checkout/state_replay.hpp"
+#include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/stage_access.hpp"
 
 // Decides how a checkout continues after a failure. Each function may change `route`, and returns

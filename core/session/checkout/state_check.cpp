@@ -3,6 +3,7 @@
 #include "core/base/time_limits.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/setup_steps.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_check.hpp"

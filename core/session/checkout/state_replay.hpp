@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-// Replays a session's settings and transaction on a server connection.
+// Replays a session's settings on a server connection.
 
 /// Returns true if the server's application_name differs from the client's.
 inline bool lacks_application_name(const client& client, const server_link& link)
@@ -16,14 +16,10 @@ inline bool lacks_application_name(const client& client, const server_link& link
 }
 /// Returns the statement that sets the client's application_name.
 std::string application_name_sql(const client& client);
-/// Returns the connection to `node` if it needs no replay, as for almost every query, or null.
-/// `resets_inline` is the result of may_reset_inline().
-server_link* ready_connection(connection_access session, int node, bool resets_inline = false);
+/// Queries a standby's default isolation level, once for each connection and set of settings.
+/// Returns false if the query fails.
+runtime::task<bool> learn_isolation(internal_query_access session, server_link& link);
 /// Replays the session's settings. Must complete before any message of the client is sent.
 runtime::task<bool> replay_settings(replay_access session, server_link& link);
-/// `not_shareable`: the server works, but it cannot join the session's transaction.
-enum class connection_readiness : std::uint8_t { ready, not_shareable, lost };
-/// Waits for outstanding replies on `link`, then replays the settings and the transaction.
-runtime::task<connection_readiness> replay_state(replay_access session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -41,11 +41,13 @@ using cache_access = session_view<client, session_record, const transaction, con
 /// For running an internal query and waiting for its result.
 using internal_query_access = session_view<client, const lease, unit_at_work, reply_reader>;
 /// For replaying the session's state on a server connection.
-using replay_access = session_view<client, session_record, transaction, const lease, const pinning,
-                                   const pending_effects, unit_at_work, reply_reader>;
+using replay_access =
+    session_view<client, session_record, transaction, const lease, const pinning,
+                 const client_stream, const pending_effects, unit_at_work, reply_reader>;
 /// For asking servers what state the session has left there.
-using state_check_access = session_view<client, session_record, transaction, lease, pinning,
-                                        pending_effects, unit_at_work, reply_reader>;
+using state_check_access =
+    session_view<client, session_record, transaction, lease, pinning, const client_stream,
+                 pending_effects, unit_at_work, reply_reader>;
 /// For ending a request that is not served.
 using refusal_access = session_view<client, session_record, transaction, lease, const pinning,
                                     client_stream, pending_effects, cache_state, unit_at_work>;

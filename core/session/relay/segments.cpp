@@ -3,7 +3,7 @@
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/routing_waits.hpp"
-#include "core/session/checkout/state_replay.hpp"
+#include "core/session/checkout/setup_steps.hpp"
 #include "core/session/failure/refused_statement.hpp"
 #include "core/session/local/extended_commands.hpp"
 #include "core/session/local/local.hpp"

@@ -5,9 +5,7 @@
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/cache/invalidation.hpp"
-#include "core/session/checkout/outdated_plans.hpp"
-#include "core/session/checkout/statement_preparation.hpp"
-#include "core/session/checkout/statement_replay.hpp"
+#include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/request/pipeline.hpp"
 #include "core/session/route/route.hpp"
@@ -108,7 +106,7 @@ bool resolves_commits(inspection_access session)
 }
 
 /// Records a request that has been sent, and closes the pipeline if the next must await its reply.
-void note_pipelined(local_answer_access session, const routing::statement_facts& statement,
+void note_pipelined(connection_access session, const routing::statement_facts& statement,
                     request_effect effect, bool replaces_unnamed)
 {
     using enum request_effect;
@@ -158,16 +156,6 @@ bool has_no_work_due(inspection_access session, const server_link& link)
            !session.work().retry_buffer.is_due() && !session.work().now.commit_wait.is_suspected();
 }
 
-/// Returns true if the custom settings that the server knows suit any statement of the session.
-bool has_only_own_custom_settings(inspection_access session, const server_link& link)
-{
-    const auto& own = session.record().custom_names;
-    if (link.custom_names == own || session.lease().is_exclusive) return true;
-    return (session.client().settings->allow_empty_custom_settings ||
-            link.custom_names.is_subset_of(own)) &&
-           link.custom_names.statement_for(own).empty();
-}
-
 /// Returns true if the extended-protocol request executes only the statement that `work.facts`
 /// describes, once, and creates no named statement or portal.
 bool runs_one_statement(const unit_at_work& work)
@@ -185,7 +173,7 @@ bool runs_one_statement(const unit_at_work& work)
 }
 
 /// Makes the current request the first of a pipeline. Returns false if none may follow it.
-bool begin_pipeline(local_answer_access session, const server_link& link, const unit& current)
+bool begin_pipeline(connection_access session, const server_link& link, const unit& current)
 {
     auto& work = session.work();
     const auto& lease = session.lease();
@@ -200,9 +188,7 @@ bool begin_pipeline(local_answer_access session, const server_link& link, const 
     if (work.now.has_sent_deferred_begin || work.now.has_sent_reset || has_replayed ||
         work.retry_buffer.is_retrying() || session.transaction().status() == 'E')
         return false;
-    if (lease.listener() || lease.has_extra_slot() || (cache && cache->shared) ||
-        !has_only_own_custom_settings(session, link))
-        return false;
+    if (lease.listener() || lease.has_extra_slot() || (cache && cache->shared)) return false;
     const bool is_main = link.node() == lease.main_node();
     const auto found = pipelined_effects(session, is_main);
     if (!found) return false;
@@ -243,26 +229,8 @@ unit frame_next_request(client& client)
     return {.type = unit::kind::broken};
 }
 
-/// Returns true if the analyzed request needs no replay or internal query on `link`.
-bool is_prepared_for(local_answer_access session, server_link& link, const unit& request)
-{
-    const auto& work = session.work();
-    const auto& client = session.client();
-    if (link.node() == session.lease().main_node()
-            ? !link.plan_age.is_current(client.catalog().name_hidden_at(), false)
-            : must_discard_plans(client, session.lease(), work, link))
-        return false;
-    if (replaces_unnamed(work.items)) return true;
-    const auto& statement = *work.items.front().statement;
-    if (statement.name.empty() && work.pipeline->has_replaced_unnamed()) return false;
-    // The result type is not checked in a failed transaction, which a queued request may end.
-    return session.transaction().status() != 'E' &&
-           !lacks_statement(session.record(), link, statement, statement.link_name()) &&
-           !must_check_result_type(session, request, link);
-}
-
 /// Analyzes and routes the next request. Returns false if it must wait for the earlier ones.
-bool examine_next(local_answer_access session, server_link& link, const unit& request,
+bool examine_next(connection_access session, server_link& link, const unit& request,
                   queued_request& next)
 {
     auto& work = session.work();
@@ -285,7 +253,7 @@ bool examine_next(local_answer_access session, server_link& link, const unit& re
     work.way.reason = next.choice.reason;
 
     auto found = pipelined_effects(session, is_main);
-    if (!found || !is_prepared_for(session, link, request)) return false;
+    if (!found || !is_ready_for_pipelining(session, link)) return false;
     next.verdict = std::move(*found);
     next.effect = classify_request(work.facts->first(), next.verdict, is_main);
     if (is_main && next.verdict.state != 0 && link.residue.has(residue::foreign_sequences))
@@ -316,7 +284,7 @@ void write_request(session_home& home, server_link& link, const queued_request& 
 }
 
 /// Returns false if the next request is incomplete or must wait.
-bool send_next(local_answer_access session, server_link& link)
+bool send_next(connection_access session, server_link& link)
 {
     auto& client = session.client();
     auto& pipeline = *session.work().pipeline;
@@ -345,7 +313,7 @@ bool send_next(local_answer_access session, server_link& link)
 
 }  // namespace
 
-void send_ahead(local_answer_access session, server_link& link, const unit& current)
+void send_ahead(connection_access session, server_link& link, const unit& current)
 {
     auto& work = session.work();
     if (work.now.is_open_ended() || link.ledger.is_idle()) return;

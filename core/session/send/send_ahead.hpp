@@ -6,6 +6,6 @@ namespace pgtorii::core {
 
 /// Sends the requests in the client's input that follow `current`, which runs on `link`, until one
 /// depends on an outstanding reply. They are then queued in unit_at_work::pipeline.
-void send_ahead(local_answer_access session, server_link& link, const unit& current);
+void send_ahead(connection_access session, server_link& link, const unit& current);
 
 }  // namespace pgtorii::core
