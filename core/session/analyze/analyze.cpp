@@ -127,10 +127,7 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     work.needed_statements.clear();
     work.names.clear();
     work.way.has_end = true;
-    // Like the server, ignore everything after the first zero byte.
-    const auto bytes = client.input.bytes().first(request.bytes);
-    std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, request.bytes - 5};
-    sql = sql.substr(0, sql.find('\0'));
+    const auto sql = *whole_query_text(client.unread());
     const auto& facts = *analyze(client, work, sql);
     if (!facts.is_plain_read) {
         for (const auto& each : facts.statements)
@@ -184,11 +181,7 @@ std::optional<std::string_view> analyze_ahead(analysis_access session, const uni
 {
     auto& work = session.work();
     if (request.type == unit::kind::query) {
-        auto sql = protocol::as_text(session.client()
-                                         .input.bytes()
-                                         .first(request.bytes)
-                                         .subspan(protocol::frame_header::size));
-        sql = sql.substr(0, sql.find('\0'));
+        const auto sql = *whole_query_text(session.client().unread());
         analyze(session.client(), work, sql);
         return sql;
     }
@@ -200,6 +193,22 @@ std::optional<std::string_view> analyze_ahead(analysis_access session, const uni
     return statement.text;
 }
 
+std::optional<std::string_view> whole_query_text(std::span<const std::byte> messages)
+{
+    const auto message = protocol::whole_message(messages);
+    if (!message || message->type != 'Q') return std::nullopt;
+    // Like the server, ignore everything after the first zero byte.
+    const auto sql = protocol::as_text(message->body);
+    return sql.substr(0, sql.find('\0'));
+}
+
+bool is_command_query(const client& client)
+{
+    const auto sql = whole_query_text(client.unread());
+    const auto facts = sql ? client.home.facts.find_or_analyze(*sql, client.text_rules) : nullptr;
+    return facts && !facts->is_multi() && facts->first().destination == routing::destination::local;
+}
+
 const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
                                         std::string_view sql)
 {
@@ -209,12 +218,9 @@ const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work
 
 void require_statements_of_query(const client& client, session_record& record, unit_at_work& work)
 {
-    const auto buffered = client.input.bytes();
-    const auto header = protocol::peek_header(buffered);
-    if (!header || header->type != 'Q' || buffered.size() < header->total()) return;
-    const std::string_view body{reinterpret_cast<const char*>(buffered.data()) + 5,
-                                header->total() - 5};
-    for (const auto& each : analyze(client, work, body.substr(0, body.find('\0')))->statements)
+    const auto sql = whole_query_text(client.unread());
+    if (!sql) return;
+    for (const auto& each : analyze(client, work, *sql)->statements)
         require_named_statements(client, record, work, each);
 }
 

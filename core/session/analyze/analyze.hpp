@@ -3,6 +3,7 @@
 #include "core/session/parts/stage_access.hpp"
 
 #include <cstdint>
+#include <span>
 #include <string_view>
 
 // The second stage: analyzes a request without contacting a server.
@@ -33,6 +34,13 @@ analyzed_request analyze_request(analysis_access session, const unit& request);
 /// `facts` and `way` of session.work(), which must be empty. Returns its text, or nullopt unless it
 /// is a Query or a single statement.
 std::optional<std::string_view> analyze_ahead(analysis_access session, const unit& request);
+
+/// Returns the text of the Query that begins `messages`, or nullopt if there is none or it is
+/// incomplete.
+std::optional<std::string_view> whole_query_text(std::span<const std::byte> messages);
+
+/// Returns true if the client's next message is a Query with a command that pgtorii answers itself.
+bool is_command_query(const client& client);
 
 /// Parses SQL, or finds its cached analysis, and stores the result in the current request.
 const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,

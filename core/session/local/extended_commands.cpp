@@ -1,6 +1,7 @@
 #include "core/session/local/extended_commands.hpp"
 
 #include "core/prepared/command_portal.hpp"
+#include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/verdicts.hpp"
@@ -31,6 +32,12 @@ constexpr std::size_t command_portal_count_max = 16;
 command_error message_error(const char* sqlstate, std::string message)
 {
     return protocol::pg_error{.sqlstate = sqlstate, .message = std::move(message)};
+}
+
+bool is_transaction_failed(const transaction& transaction, const unit_at_work& work)
+{
+    return transaction.status() == 'E' &&
+           !(transaction.is_in_request() && work.now.may_end_failed_state);
 }
 
 bool has_second_statement(std::string_view sql)
@@ -125,6 +132,14 @@ task<> look_up_explained(local_answer_access session)
     }
 }
 
+task<command_error> run_command(local_answer_access session, protocol::message_buffer& replies)
+{
+    if (session.work().facts->first().inner) co_await look_up_explained(session);
+    census snapshot;
+    if (auto error = co_await collect_for_command(session, snapshot)) co_return error;
+    co_return run_local_command(session, snapshot, replies);
+}
+
 task<command_error> execute_command(local_answer_access session, const request_message& item)
 {
     auto& client = session.client();
@@ -133,11 +148,8 @@ task<command_error> execute_command(local_answer_access session, const request_m
         co_return message_error("55000", fmt::format("portal \"{}\" cannot be run", item.name));
     if (!opened->has_run()) {
         if (client.settings->log_statement) client.log_statement(item.statement->text);
-        if (item.statement->facts->first().inner) co_await look_up_explained(session);
-        census snapshot;
-        if (auto error = co_await collect_for_command(session, snapshot)) co_return error;
         protocol::message_buffer replies;
-        if (auto error = run_local_command(session, snapshot, replies)) co_return error;
+        if (auto error = co_await run_command(session, replies)) co_return error;
         opened->set_result(replies.take());
     }
     opened->fetch(item.max_rows, session.home().replies);
@@ -161,10 +173,7 @@ task<command_error> answer_command_message(local_answer_access session, const re
     if (item.type == 'P' && has_second_statement(item.statement->text))
         co_return message_error("42601",
                                 "cannot insert multiple commands into a prepared statement");
-    const auto& transaction = session.transaction();
-    if (transaction.status() == 'E' &&
-        !(transaction.is_in_request() && work.now.may_end_failed_state))
-        co_return failed_transaction_error();
+    if (is_transaction_failed(session.transaction(), work)) co_return failed_transaction_error();
     work.facts = item.statement->facts;
     switch (item.type) {
     case 'P': co_return parse_command(session, item);
@@ -202,6 +211,25 @@ task<bool> answer_command_messages(local_answer_access session, const unit& requ
         if (error || client.is_over()) co_return false;
     }
     co_return true;
+}
+
+task<bool> answer_command_query(local_answer_access session)
+{
+    auto& client = session.client();
+    const auto length = protocol::peek_header(client.unread())->total();
+    client.log_received(client.unread().first(length));
+    analyze(client, session.work(), *whole_query_text(client.unread()));
+    drop_unnamed_objects(session.record(), session.work());
+    protocol::message_buffer replies;
+    command_error error = failed_transaction_error();
+    if (!is_transaction_failed(session.transaction(), session.work()))
+        error = co_await run_command(session, replies);
+    client.send(replies.bytes());
+    if (error) client.refuse(*error);
+    client.send_refusal();
+    client.input.consume(length);
+    client.input.prepend(protocol::message_buffer{}.sync().bytes());
+    co_return !error;
 }
 
 task<request_outcome> answer_leading_command(connection_access session, const unit& request)

@@ -61,14 +61,16 @@ task<server_link*> connection_for_segment(connection_access session, unit_route&
 }
 
 /// Answers a pgtorii command that follows messages for a server. If it fails, the server's part of
-/// the request fails too.
+/// the request fails too. An empty `request` stands for a Query.
 task<> serve_command_segment(connection_access session, server_link& link, const unit& request)
 {
     auto& work = session.work();
     work.now.awaits_bind = false;
     if (!co_await await_segment_replies(session, link) || !may_take_segment(session.client(), link))
         co_return;
-    if (co_await answer_command_messages(session, request) || session.client().is_over()) co_return;
+    auto answer = request.bytes == 0 ? answer_command_query(session)
+                                     : answer_command_messages(session, request);
+    if (co_await answer || session.client().is_over()) co_return;
     work.now.fail();
     session.record().tracker.failed();
     internal_messages{session.home(), link}
@@ -104,6 +106,10 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
         client.is_gone = true;
         co_return nothing;
     default: break;
+    }
+    if (segment.bytes == 0 && is_command_query(client)) {
+        co_await serve_command_segment(session, link, segment);
+        co_return stopped;
     }
     session.causal().take_ticket(session.record().tracker);
     session.work().way.catalog_revision = client.catalog().revision();

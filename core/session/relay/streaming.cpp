@@ -27,17 +27,10 @@ namespace pgtorii::core {
 namespace {
 
 /// Prepares `link` for a Query inside an extended request, so that the statement names in it refer
-/// to this session's statements. `bytes` is the part of the Query that has arrived.
-void prepare_embedded_query(pinning_access session, server_link& link,
-                            std::span<const std::byte> bytes, bool is_whole)
+/// to this session's statements.
+void prepare_embedded_query(pinning_access session, server_link& link)
 {
     auto& work = session.work();
-    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
-    if (is_whole) {
-        analyze(session.client(), work, body.substr(0, body.find('\0')));
-    } else {
-        work.facts = session.home().unreadable_facts;
-    }
     if (link.ledger.is_skipping() || session.transaction().status() == 'E') return;
     for (const auto& name :
          foreign_statements(session.record(), session.lease(), work, link, *work.facts))
@@ -55,28 +48,34 @@ void prepare_embedded_query(pinning_access session, server_link& link,
     }
 }
 
-void note_embedded_query(send_access session, server_link& link, std::span<const std::byte> bytes,
-                         bool is_whole)
+/// Sends the part that has arrived of a Query inside an extended request, which ends that request.
+/// Returns false if the Query must wait.
+bool forward_query(send_access session, server_link& link, const unit& query)
 {
     auto& work = session.work();
-    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
-    if (!is_whole) {
-        session.record().tracker.pin();
-        pin(session, "a text longer than long_statement_size_max");
+    auto& client = session.client();
+    const auto bytes = client.input.bytes().first(query.bytes);
+    if (is_command_query(client)) {
+        work.now.send_to(link.node());
+        work.now.continue_in_segments(true);
+        return false;
     }
-    note_sent(session, link, work.facts);
-    if (times_statements(session.client())) {
-        time_query(
-            session.client(), session.record(), work, body,
-            target_on(link.node(), session.lease().main_node(), routing::reason::multi_statement));
+    work.facts = session.home().unreadable_facts;
+    if (const auto sql = whole_query_text(bytes);
+        sql && analyze(client, work, *sql)->uses_process_ids) {
+        look_up_for_query(client, session.record(), work, *sql);
+        if (std::exchange(work.question, nullptr) && awaits_session_lookup(work)) return false;
     }
-    work.now.has_effects = is_whole && routing::has_session_effects(*work.facts);
-    work.effects_text = work.now.has_effects ? body.substr(0, body.find('\0')) : std::string_view{};
+    client.log_received(bytes);
+    if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);
+    prepare_embedded_query(session, link);
+    work.way.reason = routing::reason::multi_statement;
     work.now.statement_index = 0;
     work.now.has_embedded_query = true;
     work.commit.give_up();
-    work.portals.close({});
-    link.statements.erase(std::string{});  // every Query drops the unnamed statement
+    send_query(session, link, query, bytes);
+    client.input.consume(query.bytes);
+    return true;
 }
 
 /// Returns how much of a message must be buffered before it is forwarded: all of it if it is
@@ -164,14 +163,8 @@ bool forward_message(send_access session, server_link& link, protocol::frame_hea
         if (work.now.is_query() && is_whole) work.now.end_query();
         break;
     case 'Q':
-        client.log_received(buffered.first(available));
-        // A Query inside an extended request ends that request.
-        if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);
-        prepare_embedded_query(session, link, buffered.first(available), is_whole);
-        link.ledger.expect(protocol::expected_kind::query);
-        note_embedded_query(session, link, buffered.first(available), is_whole);
-        work.now.sent_query(!is_whole);
-        break;
+        return forward_query(session, link,
+                             {.type = unit::kind::query, .bytes = available, .is_whole = is_whole});
     default: {
         if (work.now.is_query()) {
             // This is a Flush or a Sync, which the server ignores while a simple COPY takes data.

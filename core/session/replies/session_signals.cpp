@@ -11,10 +11,8 @@ namespace {
 
 std::vector<planned_signal>* signals_of(unit_at_work& work, std::size_t index)
 {
-    // A Query inside an extended request is not rewritten.
-    if (!work.process_ids || !work.facts || !work.facts->uses_process_ids ||
-        work.now.has_embedded_query)
-        return nullptr;
+
+    if (!work.process_ids || !work.facts || !work.facts->uses_process_ids) return nullptr;
     const auto found = work.process_ids->query_signals.find(index);
     return found == work.process_ids->query_signals.end() ? nullptr : &found->second;
 }

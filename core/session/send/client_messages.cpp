@@ -378,6 +378,11 @@ void note_query(send_access session, server_link& link, std::span<const std::byt
         work.long_text.emplace();
         log_node_statement(client, work, link, {}, "(statement longer than analyze_bytes_max)");
     }
+    if (!link.statements.empty()) link.statements.erase(std::string{});
+    if (work.now.has_embedded_query)
+        work.portals.close({});
+    else
+        drop_unnamed_objects(session.record(), work);
     if (times_statements(client)) {
         const auto target = target_on(link.node(), session.lease().main_node(), work.way.reason);
         if (!work.timer.is_empty() || !time_single_statement(client, work, *work.facts, target))
@@ -390,18 +395,19 @@ void send_query(send_access session, server_link& link, const unit& request,
 {
     auto& work = session.work();
     const auto total = protocol::peek_header(bytes)->total();
-    if (request.is_whole && work.facts.get() != work.way.plain_read &&
+    // Inside an extended request, an internal Query or Sync would end the transaction. The server
+    // may also skip the client's Query, and keep the unnamed statement.
+    const bool is_alone = !work.now.has_embedded_query;
+    if (is_alone && request.is_whole && work.facts.get() != work.way.plain_read &&
         must_discard_sequences(session, link, work.facts))
         send_internal_query(session.home(), link, "DISCARD SEQUENCES");
     note_query(session, link, bytes, request.is_whole);
-    if (!link.statements.empty()) {
-        link.statements.erase(std::string{});
+    if (is_alone && !link.statements.empty())
         close_stale_names(session.home(), session.record(), work, link);
-    }
-    drop_unnamed_objects(session.record(), work);
     const bool is_sent =
         (work.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
-        (work.commit.is_enabled() && request.is_whole && send_marked_query(session, link, bytes));
+        (work.commit.is_enabled() && is_alone && request.is_whole &&
+         send_marked_query(session, link, bytes));
     if (!is_sent) {
         link.ledger.expect(protocol::expected_kind::query);
         link.send(bytes);

@@ -18,8 +18,7 @@ namespace {
 void expect_queued_query(send_access session, server_link& link, std::span<const std::byte> bytes)
 {
     note_query(session, link, bytes, true);
-    link.statements.erase(std::string{});
-    drop_unnamed_objects(session.record(), session.work());
+
     link.ledger.expect(protocol::expected_kind::query);
     session.work().now.sent_query(false);
 }
