@@ -42,7 +42,7 @@ ALLOWED["core/cache"] = set(BELOW_CORE)
 # Files with a wider view, by design.
 EXCEPTIONS = {("core/main.cpp", folder) for folder in ADMIN}
 # They see all parts of a session: the loop, and the entries of the stages that drive other stages.
-WHOLE_SESSION = re.compile(r"core/session/(client_session|request_loop|relay/relay|finish/finish|"
+WHOLE_SESSION = re.compile(r"core/session/(client_session|request_loop|current_request|relay/relay|finish/finish|"
                            r"parts/session_(state|view))\.")
 ROUTING_MAY = "ha/view/cluster_view.hpp"  # data only
 IO_FREE = (*CONFIG, "protocol", *ROUTING)

@@ -1,41 +1,23 @@
 #include "core/session/request_loop.hpp"
 
 #include "core/base/time_limits.hpp"
-#include "core/session/analyze/analyze.hpp"
-#include "core/session/analyze/long_statement.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/checkout/checkout.hpp"
-#include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/release.hpp"
-#include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/shared_channels.hpp"
-#include "core/session/checkout/signal_slot.hpp"
-#include "core/session/checkout/slot_search.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
-#include "core/session/failure/connection_loss.hpp"
+#include "core/session/current_request.hpp"
 #include "core/session/failure/failed_request.hpp"
-#include "core/session/failure/refused_statement.hpp"
-#include "core/session/finish/finish.hpp"
 #include "core/session/idle_events.hpp"
-#include "core/session/local/cached_reads.hpp"
-#include "core/session/local/deferred_begin.hpp"
-#include "core/session/local/extended_commands.hpp"
-#include "core/session/local/local.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/read/admission.hpp"
 #include "core/session/read/read.hpp"
-#include "core/session/relay/relay.hpp"
-#include "core/session/replies/replies.hpp"
 #include "core/session/route/batches.hpp"
-#include "core/session/route/route.hpp"
-#include "core/session/route/session_setup.hpp"
+#include "core/session/route/router.hpp"
 #include "core/session/route/standby_transactions.hpp"
-#include "core/session/send/queued_requests.hpp"
-#include "core/session/send/send.hpp"
 #include "protocol/message.hpp"
 
 namespace pgtorii::core {
@@ -44,207 +26,27 @@ using runtime::task;
 
 namespace {
 
-[[gnu::always_inline]] inline void begin_request(session_state& session)
+/// Serves one request up to its ReadyForQuery, and those that were sent ahead meanwhile. Returns
+/// false if the session is over. This is a coroutine of its own, so that an idle client costs no
+/// memory for what a request needs.
+task<bool> serve_request(session_state& session, unit framing)
 {
-    auto& client = session.client;
-    auto& work = *session.work;
-    client.begin_request();
-    work.timer.wait_time = {};
-    if (session.transaction.status() == 'I') {
-        work.commit.begin_transaction(client.settings->resolve_commits);
-        work.reads.begin_transaction();
-    }
-    if (!session.transaction.is_deferred()) work.deferral_limit.reset();
-}
-
-/// Serves one request up to its ReadyForQuery. Returns false if the session is over. This is a
-/// coroutine of its own, so that an idle client costs no memory for what a request needs.
-///
-/// A stage that rarely waits has two functions: a plain one for the usual case, and a coroutine.
-task<bool> serve_request(session_state& session, unit request)
-{
-    auto& client = session.client;
-    auto& work = *session.work;
-    request_result result;
-    auto& route = result.route;
-    begin_request(session);
-    using admission = client_stream::admission;
-    const auto admitted = session.stream.admitted();
-    session.stream.admit(admission::none);
-    client.wants_cancel = admitted == admission::canceled;
-    if (may_be_batch(session, request)) split_batch(session, request);
-    std::shared_ptr<const routing::analyzed_text> long_statement;
-    if (request.bytes > inline_analysis_bytes_max) [[unlikely]] {
-        long_statement = co_await analyze_long_statement(client, request.bytes);
-        result.take(co_await fail_if_canceled(session, request));
-    }
-    if (result.is_pending() && must_hold(session.transaction, session.lease))
-        result.take(co_await hold_request(session, request));
-
-    // Analyze and route.
-    if (result.is_pending()) {
-        const auto analyzed = analyze_request(session, request);
-        begin_routing(session);
-        route = route_request(session, request, analyzed);
-        if (must_wait(session, route)) {
-            route = co_await wait_to_route(session, request);
-            result.take(co_await refuse_after_routing_wait(session, request));
-        } else if (is_session_over(session)) {
-            result.take(request_outcome::session_ended);
+    current_request request{session, framing};
+    if (auto wait = request.route()) co_await wait;
+    if (auto wait = request.answer_locally()) co_await wait;
+    if (auto wait = request.check_out()) co_await wait;
+    request.send();
+    do {
+        while (request.is_relaying()) {
+            if (auto wait = request.relay())
+                co_await wait;
+            else if (request.is_relaying())
+                request.take_events(co_await session.client.next_events());
         }
-        if (!work.way.plain_read && result.is_pending() && is_setting_up(session))
-            route_setup(session, request, route);
-    }
-
-    // Answer locally.
-    if (work.way.is_command && result.is_pending()) [[unlikely]] {
-        result.was_in_transaction = session.transaction.status() != 'I';
-        result.take(co_await answer_leading_command(session, request));
-        if (result.is_pending()) co_return true;
-    }
-    if (result.is_pending()) {
-        result.was_in_transaction = session.transaction.status() != 'I';
-        client.log_received(client.input.bytes().first(request.bytes));
-        const auto* const cache = session.cluster().cache;
-        if (route.choice.target == routing::target::local)
-            result.take(co_await answer_command(session, request));
-        else if (cache && session.causal.is_cluster_wide())
-            result.take(co_await answer_after_snapshot(session, request, route));
-        else if (cache && cache->shared)
-            result.take(co_await answer_with_memcached(session, request, route));
-        else if (cache && answer_from_cache(session, request, route))
-            result.take(request_outcome::cache_hit);
-        else if (cache && awaits_replay(session.caching))
-            result.take(co_await wait_to_record(session, request));
-    }
-
-    if (result.is_pending() && session.transaction.is_deferred()) {
-        if (end_deferred(session, request))
-            result.take(request_outcome::answered_locally);
-        else
-            route_deferred(session, request, route);
-    }
-
-    // If the request is still unanswered, check out a server connection.
-    server_link* link = nullptr;
-    if (result.is_pending() && ends_for_new_primary(session, route.node))
-        result.take(request_outcome::session_ended);
-    if (result.is_pending()) {
-        if (result.was_in_transaction && route.choice.target == routing::target::balanced) {
-            avoid_congested_standby(session, route);
-            if (route.node != session.lease.main_node()) suspend_short_timeout(session);
-        }
-        work.way.reason = route.choice.reason;
-        const bool defers =
-            may_defer_begin(client, session.transaction) && is_deferrable_begin(session, request);
-        work.way.needs_no_settings = defers && is_setting_up(session);
-        link = check_out_at_once(session, request, route);
-        // On a full pool every request queues. Waiting here saves the coroutine frame of
-        // check_out().
-        bool has_slot = link || session.lease.has_pool_slot_for(route.node) ||
-                        (work.process_ids && take_slot_for_signal(session, request));
-        if (!has_slot && admitted > admission::has_slot) [[unlikely]] {
-            // The request has had its wait before it was read.
-            (void)has_taken_pool_slot(client, admitted == admission::queue_full
-                                                  ? lease::pool_slot_outcome::refused
-                                                  : lease::pool_slot_outcome::missed);
-        } else if (!has_slot) {
-            has_slot = has_taken_pool_slot(client, co_await take_slot(session, route));
-            if (has_slot) link = check_out_after_queue(session, request, route);
-        }
-        if (has_slot && !link) link = co_await check_out(session, request, route);
-        const bool is_deferred =
-            defers && link && !client.is_over() && defer_begin(session, *link, request);
-        if (std::exchange(work.way.needs_no_settings, false) && link && !is_deferred) [[unlikely]]
-            link = co_await check_out(session, request, route);
-        if (is_deferred)
-            result.take(request_outcome::answered_locally);
-        else if (!link || client.is_over() ||
-                 (may_conflict(session) && refuse_conflict(session, request, *link)))
-            result.take(co_await fail_request(session, request));
-    }
-
-    // Send and relay. The stopwatch counts the route, and measures the time on the server.
-    bool bypasses_primary = result.was_in_transaction || has_unmovable_state(session);
-    if (result.is_pending()) {
-        bypasses_primary = bypasses_primary && link->node() != session.lease.main_node();
-        work.way.reason = route.choice.reason;  // the checkout may have changed the route
-        work.timer.wait_time = client.home.loop.now() - client.state_since;
-        result.stopwatch.emplace(client.home.figures, link->node(), route.choice,
-                                 client.home.loop.now());
-        send_request(session, *link, request);
-        relay_state state{link};
-        while (state.is_running()) {
-            if (auto pending_step = relay(session, state, request))
-                co_await pending_step;
-            else if (state.is_running())
-                take_relay_events(session, state, co_await client.next_events());
-        }
-        // Use a coroutine only if ending the request must wait for a server.
-        if (must_wait_to_close(work, state))
-            result.take(co_await wait_and_close_request(session, state));
-        else
-            result.take(close_request(session, state.link));
-    }
-
-    if (session.lease.has_extra_slot()) [[unlikely]]
-        release_signal_slot(session);
-    if ((bypasses_primary || work.is_timeout_suspended) && !has_queued(work))
-        restart_idle_timeout(session);
-    if (!session.transaction.is_open()) work.deferral_limit.reset();
-    const bool goes_on = finish_request(client, session.transaction, *session.work, result);
-    if (long_statement && !work.pipeline && !session.transaction.is_in_request()) [[unlikely]]
-        release_long_statement(client, session.record, work);
-    co_return goes_on;
-}
-
-/// Serves the pipelined requests that were sent before their predecessor was answered, and those
-/// that join them meanwhile. They have passed the stages up to `send`. Returns false if the session
-/// is over.
-task<bool> serve_pipeline(session_state& session)
-{
-    auto& client = session.client;
-    auto& work = *session.work;
-    const bool is_on_standby = work.pipeline->node() != work.pipeline->main_node();
-    for (std::size_t count = 1; has_queued(work); ++count) {
-        relay_state state{session.lease.connection_to(work.pipeline->node())};
-        const auto framed = work.pipeline->queued().front().framing();
-        const bool wants_cancel = client.wants_cancel;
-        begin_request(session);
-        client.wants_cancel = wants_cancel;
-        client.batch_output();
-        request_result result;
-        result.was_in_transaction = session.transaction.status() != 'I';
-        result.route = {state.link->node(), resume_queued(session, *state.link).choice};
-        result.stopwatch.emplace(client.home.figures, result.route.node, result.route.choice,
-                                 client.home.loop.now());
-        apply_saved_replies(session, *state.link);
-        if (state.link->ledger.is_idle() && !work.retry_buffer.is_due() &&
-            !state.link->residue.has(residue::lost))
-            state.now = relay_state::status::done;
-        while (state.is_running()) {
-            if (auto pending_step = relay(session, state, framed))
-                co_await pending_step;
-            else if (state.is_running())
-                take_relay_events(session, state, co_await client.next_events());
-        }
-        if (must_wait_to_close(work, state))
-            result.take(co_await wait_and_close_request(session, state));
-        else
-            result.take(close_request(session, state.link));
-        if (!finish_request(client, session.transaction, work, result)) co_return false;
-        // With a fast client and a fast server, nothing else would let other sessions run.
-        if (count % pipeline::request_count_max == 0) {
-            client.events.yield(event_server_in);
-            const auto events = co_await client.next_events();
-            client.note(events);
-            note_idle(client, session.lease, session.idle_time, events);
-        }
-    }
-    work.pipeline.reset();
-    if (is_on_standby && (session.transaction.is_open() || has_unmovable_state(session)))
-        restart_idle_timeout(session);
-    if (!session.transaction.is_open()) work.deferral_limit.reset();
+        if (auto wait = request.close()) co_await wait;
+        if (!request.finish()) co_return false;
+        if (auto wait = request.yield_if_due()) co_await wait;
+    } while (request.take_queued());
     co_return true;
 }
 
@@ -340,8 +142,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
 task<bool> begin_work(session_state& session, bool& is_over)
 {
     auto& client = session.client;
-    if (session.work->pipeline) [[unlikely]]
-        return serve_pipeline(session);
+
     is_over = session.lease.has_server_events() && !handle_idle_events(session);
     if (is_over) return {};
     if (session.effects.has_unconfirmed_names() && !session.transaction.is_open() &&
