@@ -45,7 +45,7 @@ task<bool> await_segment_replies(connection_access session, server_link& link)
     co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
     // The caller's next pump() detects the loss.
     if (!can_continue && !client.is_over()) link.residue.add(residue::lost);
-    co_return can_continue&& link.ledger.is_settled() && !link.ledger.is_skipping();
+    co_return link.ledger.is_settled() && !link.ledger.is_skipping() && can_continue;
 }
 
 /// Returns a connection for a part of a request that must go to another node. Returns null if the

@@ -64,7 +64,8 @@ bool forward_query(send_access session, server_link& link, const unit& query)
     if (const auto sql = whole_query_text(bytes);
         sql && analyze(client, work, *sql)->uses_process_ids) {
         look_up_for_query(client, session.record(), work, *sql);
-        if (std::exchange(work.question, nullptr) && awaits_session_lookup(work)) return false;
+        work.question = nullptr;
+        if (awaits_session_lookup(work)) return false;
     }
     client.log_received(bytes);
     if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);

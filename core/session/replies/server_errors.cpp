@@ -213,7 +213,6 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
     if (reply.is_fatal && link.node() == work.now.node() &&
         work.retry_buffer.schedule_for_error(code))
         return on_fatal_error(session, link, fields);
-
     if (reply.consumer == consumer::counter_baseline && !reply.is_fatal) {
         // The cancel request was meant for the client's statement, which the server runs next.
         session.client().wants_cancel |= code == "57014";

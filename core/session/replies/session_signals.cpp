@@ -11,7 +11,6 @@ namespace {
 
 std::vector<planned_signal>* signals_of(unit_at_work& work, std::size_t index)
 {
-
     if (!work.process_ids || !work.facts || !work.facts->uses_process_ids) return nullptr;
     const auto found = work.process_ids->query_signals.find(index);
     return found == work.process_ids->query_signals.end() ? nullptr : &found->second;

@@ -214,3 +214,32 @@ def test_commands_need_no_server():
                           SYNC).kinds == "3312TDC12TDCZ"
         assert client.send(parse("SHOW POOL_NODES", "s"), describe_statement("s"), FLUSH).answer("TE").kinds == "1tT"
         assert client.ask(bind(statement="s"), execute(), SYNC).kinds == "2DCZ"
+
+
+def test_a_command_as_a_query_before_the_sync_ends_the_request_as_show_does(cluster):
+    cluster.run("CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+    insert = request_without_sync("INSERT INTO late VALUES (1)")
+
+    def outcome(client, before: bytes, command: str) -> tuple:
+        answer = client.ask(before, wire.query(command))
+        client.query("COMMIT")
+        count = client.query("DELETE FROM late").tags
+        return re.sub("TD*C?", "", answer.kinds), answer.error is None, answer.status, count
+
+    for settings in PROXY_CONFIGURATIONS:
+        with Gate(cluster, **settings) as gate, gate.wire() as client:
+            for before in (insert, insert + FLUSH, insert + insert, request_without_sync("BEGIN") + insert,
+                           request_without_sync("SELECT 1") + FLUSH, parse("SELECT 1"), close_statement("none")):
+                for ours, theirs in (("SHOW POOL_VERSION", "SHOW port"), ("PGPOOL SHOW nonsense", "SHOW nonsense")):
+                    assert outcome(client, before, ours) == outcome(client, before, theirs), (before, ours)
+            skipped = client.ask(request_without_sync("SELECT 1 / 0"), wire.query("SHOW POOL_VERSION"), SYNC)
+            assert reply_summary(skipped) == ("1EZ", "22012", "I")
+
+
+def test_a_query_before_the_sync_is_counted_and_logged(cluster):
+    with Gate(cluster, weights=(1, 0), log_per_node_statement="on") as gate, gate.wire() as client:
+        mark = gate.log.mark()
+        assert client.ask(request_without_sync("SELECT 1"), wire.query("DELETE FROM empty")).error is None
+        gate.log.wait_for("DB node id: 0 .* statement: DELETE FROM empty", mark)
+        statistics = client.query("SHOW POOL_BACKEND_STATS")
+        assert statistics.rows[0][[name for name, *_ in columns(statistics)].index(b"delete_cnt")] == "1"

@@ -67,6 +67,8 @@ def cancel_forms(pid):
         [wire.parse(call), wire.describe_statement(), wire.FLUSH, wire.bind(text), *run],
         [wire.parse("BEGIN"), wire.bind(), wire.execute(), wire.parse(call), wire.bind(text), *run[:2],
          wire.parse("COMMIT"), wire.bind(), wire.execute(), wire.SYNC],
+        [wire.parse("DELETE FROM t WHERE false"), wire.bind(), wire.execute(),
+         wire.query(f"SELECT pg_cancel_backend({pid})")],
     ]
 
 
