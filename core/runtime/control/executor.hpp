@@ -24,6 +24,7 @@ inline constexpr boost::asio::as_tuple_t<boost::asio::deferred_t> tuple_token{
     boost::asio::deferred};
 
 /// A timer on the clock of every deadline.
-using timer = boost::asio::basic_waitable_timer<clock, boost::asio::wait_traits<clock>, executor>;
+using timer = boost::asio::basic_waitable_timer<
+    std::chrono::steady_clock, boost::asio::wait_traits<std::chrono::steady_clock>, executor>;
 
 }  // namespace pgtorii::runtime

@@ -37,6 +37,13 @@ void worker::poll()
     } while (context_.poll() > 0);
 }
 
+void worker::poll_at(clock::time_point now)
+{
+    now_ = now;
+    deadlines_.expire(now);
+    poll();
+}
+
 /// A post costs an epoll_wait, so only coroutines that yield, or that exceed the turn's share, need
 /// one.
 void worker::finish_turn()

@@ -76,6 +76,8 @@ public:
     void stop();
     /// Instead of run(), for tests: handles all that has happened, and returns. Time stands still.
     void poll();
+    /// The same at another time, by which deadlines may have passed.
+    void poll_at(clock::time_point now);
 
     /// Scratch memory for one call (read, scan, forward): never kept across a wait.
     std::span<std::byte> scratch() { return scratch_; }

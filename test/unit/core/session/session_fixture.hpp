@@ -73,15 +73,6 @@ public:
         return all;
     }
     void hang_up() { socket_ = {}; }
-
-    std::string last_error;  ///< SQLSTATE of the last ErrorResponse.
-
-private:
-    static std::string sqlstate_of(const std::string& error)
-    {
-        const auto at = error.find(std::string{'\0'} + 'C', 5);  // after the type and length
-        return at == std::string::npos ? "" : error.substr(at + 2, 5);
-    }
     static std::string detail_of(const std::string& message)
     {
         constexpr std::size_t body = protocol::frame_header::size;
@@ -93,6 +84,15 @@ private:
         case 'Z': return message.substr(body);
         default: return {};
         }
+    }
+
+    std::string last_error;  ///< SQLSTATE of the last ErrorResponse.
+
+private:
+    static std::string sqlstate_of(const std::string& error)
+    {
+        const auto at = error.find(std::string{'\0'} + 'C', 5);  // after the type and length
+        return at == std::string::npos ? "" : error.substr(at + 2, 5);
     }
     std::string take(std::size_t count, std::chrono::milliseconds timeout)
     {
@@ -120,9 +120,10 @@ public:
     worker_fixture& operator=(const worker_fixture&) = delete;
 
 protected:
-    worker_fixture(config::settings values, int node_count)
+    worker_fixture(config::settings values, int node_count, std::size_t pool_size = 1)
         : settings_(std::make_shared<const config::settings>(std::move(values))),
           view_(view_of(node_count)),
+          links_({.count_max = pool_size, .count_max_per_pool = pool_size}),
           home_(loop_, services_, settings_, std::make_shared<const login_rules>(), {})
     {
         cluster_.emplace(home_, links_, shared_, view_);
@@ -180,7 +181,7 @@ protected:
     ha::cluster_view_ptr view_;
     runtime::worker loop_{0};
     boost::asio::io_context control_;
-    link_pool links_{{.count_max = 1, .count_max_per_pool = 1}};
+    link_pool links_;
     cancel_registry cancels_;
     node_counters counters_;
     session_stats figures_{1};

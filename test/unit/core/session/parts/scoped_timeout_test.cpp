@@ -58,4 +58,43 @@ TEST_CASE_METHOD(stage_fixture,
     CHECK_FALSE(session.client.is_timed_out());
 }
 
+TEST_CASE_METHOD(stage_fixture, "A wait ends at the interruptions that it names, and at no others")
+{
+    struct cause {
+        std::uint32_t event;  // zero: the client disconnects
+        interruption counts_from;
+        wait_result result;
+    };
+    const auto happens = GENERATE(cause{event_end, interruption::termination, wait_result::ended},
+                                  cause{0, interruption::disconnection, wait_result::ended},
+                                  cause{event_cancel, interruption::cancel, wait_result::canceled});
+    const auto ends_at = GENERATE(interruption::none, interruption::termination,
+                                  interruption::disconnection, interruption::cancel);
+    bool is_met = false;
+    auto wait = start(session.client.wait_until([&] { return is_met; }, {.ends_at = ends_at}));
+    if (happens.event == 0) client.hang_up();
+    session.client.events.raise(happens.event);
+    react();
+    const bool is_interrupted = ends_at >= happens.counts_from;
+    REQUIRE(wait.is_done() == is_interrupted);
+    is_met = true;
+    session.client.events.raise(event_catalog);
+    react();
+    CHECK(result_of(wait) == (is_interrupted ? happens.result : wait_result::done));
+}
+
+TEST_CASE("A scoped timeout ends a wait, and an idle limit does not")
+{
+    stage_fixture fixture{"client_idle_limit = 1"};
+    auto& client = fixture.session.client;
+    fixture.session.idle_time.begin(false);
+    auto wait = fixture.start(client.wait_until([] { return false; }));
+    fixture.advance_time(std::chrono::seconds{1});
+    REQUIRE(client.is_timed_out());
+    REQUIRE_FALSE(wait.is_done());
+    const scoped_timeout timeout{client, std::chrono::seconds{1}};
+    fixture.advance_time(std::chrono::seconds{1});
+    CHECK(stage_fixture::result_of(wait) == wait_result::timed_out);
+}
+
 }  // namespace pgtorii::core::stage_test

@@ -1,0 +1,152 @@
+#pragma once
+
+#include "core/runtime/loop/descriptor.hpp"
+#include "ha/view/cluster_view.hpp"
+#include "test/unit/core/session/model_backend.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+#include <array>
+#include <list>
+#include <string>
+#include <sys/socket.h>
+
+namespace pgtorii::core::model {
+
+/// Serves model backends on a Unix socket. Nothing happens except in step(), so that a test can
+/// inject a fault between any two messages, and between a commit and its reply.
+class server {
+public:
+    server(database& data, role first) : data_(data), role_(first)
+    {
+        // An address of only the family makes Linux choose an abstract name.
+        const sa_family_t family = AF_UNIX;
+        REQUIRE(::bind(listener_.get(), reinterpret_cast<const sockaddr*>(&family),
+                       sizeof family) == 0);
+        REQUIRE(::listen(listener_.get(), 16) == 0);
+        address_.length = address_.storage.size();
+        REQUIRE(::getsockname(listener_.get(), reinterpret_cast<sockaddr*>(address_.storage.data()),
+                              &address_.length) == 0);
+    }
+
+    const ha::socket_address& address() const { return address_; }
+    bool is_running() const { return listener_.get() >= 0; }
+    void promote() { role_ = role::promoted; }
+    void close_connections() { connections_.clear(); }
+    void crash()
+    {
+        listener_ = {};
+        close_connections();
+    }
+    bool has_open_transaction() const
+    {
+        return std::ranges::any_of(
+            connections_, [](const connection& each) { return each.process.is_in_transaction(); });
+    }
+    /// The text of each Query and Parse so far.
+    const std::vector<std::string>& statements() const { return statements_; }
+    /// The number of ReadyForQuery messages so far.
+    int round_trip_count() const { return round_trip_count_; }
+
+    /// Handles one message, or sends one backend's replies. Returns false if there is nothing to
+    /// do.
+    bool step()
+    {
+        if (!is_running()) return false;
+        // A new connection comes first, so that a cancel request overtakes its target.
+        if (const int socket = ::accept4(listener_.get(), nullptr, nullptr, SOCK_NONBLOCK);
+            socket >= 0)
+            connections_.emplace_front(socket, ++last_pid_, data_, role_);
+        for (auto each = connections_.begin(); each != connections_.end(); ++each) {
+            if (!step(*each)) continue;
+            if (each->is_closed) connections_.erase(each);
+            return true;
+        }
+        return false;
+    }
+
+private:
+    struct connection {
+        connection(int accepted, std::uint32_t number, database& data, const role& server)
+            : socket(accepted),
+              pid(number),
+              process(data, server)
+        {
+        }
+        runtime::descriptor socket;
+        std::uint32_t pid;
+        backend process;
+        std::string input;
+        bool is_logged_in = false;
+        bool has_replies = false;
+        bool is_closed = false;
+    };
+
+    static void send(const connection& to, std::span<const std::byte> bytes)
+    {
+        (void)::send(to.socket.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    }
+    /// Returns false at the end of the input.
+    static bool receive(connection& from)
+    {
+        std::array<char, 8192> buffer;
+        const auto count = ::recv(from.socket.get(), buffer.data(), buffer.size(), 0);
+        if (count > 0) from.input.append(buffer.data(), static_cast<std::size_t>(count));
+        return count > 0 || (count < 0 && errno == EAGAIN);
+    }
+
+    bool step(connection& each)
+    {
+        if (std::exchange(each.has_replies, false)) {
+            send(each, each.process.take_replies());
+            return true;
+        }
+        const bool is_open = receive(each);
+        if (each.input.empty()) return each.is_closed = !is_open;
+        if (!each.is_logged_in) return start(each);
+        const auto message = protocol::whole_message(std::as_bytes(std::span{each.input}));
+        if (!message) return each.is_closed = !is_open;
+        const auto body = protocol::as_text(message->body);
+        if (message->type == 'Q') statements_.emplace_back(body.substr(0, body.find('\0')));
+        if (message->type == 'P') statements_.push_back(text_between(body, {"\0", 1}, '\0'));
+        if (message->type == 'Q' || message->type == 'S') ++round_trip_count_;
+        each.is_closed = message->type == 'X';
+        if (!each.is_closed) each.has_replies = each.process.take(message->type, body);
+        each.input.erase(0, message->whole.size());
+        return true;
+    }
+
+    /// Handles a startup message or a cancel request.
+    bool start(connection& each)
+    {
+        constexpr std::uint32_t cancel_code = 80877102;
+        const auto packet = std::exchange(each.input, {});
+        const auto* const bytes = std::as_bytes(std::span{packet}).data();
+        if (protocol::read_uint32(bytes + 4) == cancel_code) {
+            const auto target =
+                std::ranges::find(connections_, protocol::read_uint32(bytes + 8), &connection::pid);
+            if (target != connections_.end() && receive(*target) && !target->input.empty())
+                target->process.cancel();
+            return each.is_closed = true;
+        }
+        protocol::message_buffer out;
+        out.authentication_ok().parameter_status("in_hot_standby",
+                                                 role_ == role::standby ? "on" : "off");
+        send(each, out.backend_key_data(each.pid, std::array<std::byte, 4>{})
+                       .ready_for_query('I')
+                       .bytes());
+        return each.is_logged_in = true;
+    }
+
+    database& data_;
+    role role_;
+    runtime::descriptor listener_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
+    ha::socket_address address_;
+    std::list<connection> connections_;
+    std::vector<std::string> statements_;
+    std::uint32_t last_pid_ = 0;
+    int round_trip_count_ = 0;
+};
+
+}  // namespace pgtorii::core::model
