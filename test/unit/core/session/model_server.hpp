@@ -39,6 +39,15 @@ public:
         listener_ = {};
         close_connections();
     }
+    /// Handles all that has arrived, as a server does whose replies are slow, and loses those
+    /// replies.
+    void run_ahead()
+    {
+        for (auto& each : connections_) {
+            do each.has_replies = false;
+            while (!each.is_closed && step(each));
+        }
+    }
     bool has_open_transaction() const
     {
         return std::ranges::any_of(

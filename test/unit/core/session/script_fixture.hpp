@@ -18,7 +18,8 @@ namespace pgtorii::core::model {
 
 enum class fault : std::uint8_t {
     none,
-    primary_crash,  ///< The standby is promoted a moment later.
+    primary_crash,       ///< The standby is promoted a moment later.
+    late_primary_crash,  ///< Likewise, after it has run all that it has received.
     standby_crash,
     lost_connections,  ///< Both servers stay up.
     lost_client,
@@ -182,6 +183,7 @@ private:
         transcript_ += "<fault> ";
         switch (std::exchange(pending_fault_, fault::none)) {
         case fault::none: break;
+        case fault::late_primary_crash: servers_[0].run_ahead(); [[fallthrough]];
         case fault::primary_crash: servers_[0].crash(); break;
         case fault::standby_crash: servers_[1].crash(); break;
         case fault::lost_connections:

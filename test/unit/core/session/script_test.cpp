@@ -68,6 +68,8 @@ const std::vector<script> scripts{
      one_by_one({"BEGIN", "SELECT 1", "", insert(1), "COMMIT", "SELECT 2"})},
     {"a pipeline of reads", "", pipelined({"SELECT 1", "SELECT 2", "SELECT 3"})},
     {"a pipeline of writes", "", pipelined({insert(1), "SELECT 1", insert(2), "SELECT 2"})},
+    {"a pipeline of writes to a single server", "load_balance_mode = off\n",
+     pipelined({insert(1), insert(2), "SELECT 1", insert(3)})},
     {"a pipelined transaction", "",
      pipelined({"BEGIN", insert(1), "SELECT 1", "COMMIT", insert(2)})},
     {"a pipeline with a setting", "",
@@ -96,6 +98,7 @@ std::set<std::string> errors_of(fault what, const script& played)
         if (played.parameters == balancing) return {"57014", "25P02", "40001"};
         return {"57014", "25P02", "3B001"};
     case fault::primary_crash:
+    case fault::late_primary_crash:
     case fault::lost_connections: break;
     }
     std::set<std::string> errors{"40001", "25P02", "3B001", "08006", "57P01"};
@@ -130,8 +133,9 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
     const auto form =
         GENERATE(framing::simple, framing::unnamed, framing::prepared, framing::without_sync);
     if (form == framing::without_sync && played.rounds.front().front().size() == 1) return;
-    const auto what = GENERATE(fault::none, fault::primary_crash, fault::standby_crash,
-                               fault::lost_connections, fault::lost_client, fault::cancel);
+    const auto what =
+        GENERATE(fault::none, fault::primary_crash, fault::late_primary_crash, fault::standby_crash,
+                 fault::lost_connections, fault::lost_client, fault::cancel);
     for (int step = 0;; step += 10 / test::rounds(10)) {
         CAPTURE(played.name, mode, form, what, step);
         script_fixture fixture{played.parameters + "pool_mode = " + mode};
