@@ -88,6 +88,7 @@ TEST_CASE("A standby gets time to follow a new primary before it is reported")
     CHECK(listed_after(0s) == "node_down");
 
     const auto hint = [&] { return find_cluster_problems(conf, view, seen, record).back().hint; };
+    seen.servers[1].probed_at = moment_at_second(1s).now;
     CHECK_THAT(hint(), Catch::StartsWith("Start PostgreSQL"));
     seen.servers[1].is_untrusted = true;
     CHECK_THAT(hint(), Catch::Contains("Renew the certificate"));
