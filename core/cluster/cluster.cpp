@@ -301,6 +301,8 @@ awaitable<> cluster::watch_stopping_primary()
                     [node](const server_link& link) { return link.node() == node; });
                 pool_.drop_node(node);
             });
+        } else {
+            on_each_context([node](cluster_context& context) { context.note_held_shutdown(node); });
         }
         pause.expires_after(period);
         const auto wait_result = co_await pause.async_wait(runtime::tuple_token);

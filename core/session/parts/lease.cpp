@@ -134,7 +134,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
         if (auto successor = cluster_->links.successor_of(*client_.pool))
             join_pool(std::move(successor));
     }
-    if (!must_be_unused) {
+    if (!must_be_unused && may_take_idle(node)) {
         bool was_skipped = false;
         idle_connection =
             cluster_->links.take(*client_.pool, node, &record_.custom_names, &was_skipped);

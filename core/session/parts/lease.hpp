@@ -311,6 +311,7 @@ private:
     pool_slot_outcome leave_queue();
     void count_wait();
     bool is_paused() const;
+    bool may_take_idle(int node) const;
     void adopt_connection(std::unique_ptr<server_link> link);
     void note_checked_out(server_link& link);
     void join_pool(std::shared_ptr<pool> other);

@@ -27,6 +27,12 @@ void lease::avoid(int node)
     state.avoided.push_back(node);
 }
 
+/// A session that keeps its connections must not become the one that holds up a smart shutdown.
+bool lease::may_take_idle(int node) const
+{
+    return shares_connections() || !rejects_connections(node) || cluster_->is_shutdown_held(node);
+}
+
 task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> stop_condition)
 {
     bool is_found = false;
@@ -38,9 +44,10 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
         if (now >= retry_at) retry_at += primary_retry_pause;
         const auto node = cluster_->view->primary;
         // A primary that is shutting down still serves on the connections that it has.
-        is_found = node >= 0 && !avoids(node) &&
-                   (!rejects_connections(node) ||
-                    (client_.is_logged_in && cluster_->links.has_parked(*client_.pool, node)));
+        is_found =
+            node >= 0 && !avoids(node) &&
+            (!rejects_connections(node) || (client_.is_logged_in && may_take_idle(node) &&
+                                            cluster_->links.has_parked(*client_.pool, node)));
         is_found = is_found || (stop_condition && stop_condition());
         return is_found || now >= until ||
                (until != clock::time_point::max() && now >= outage_wait_end());

@@ -102,4 +102,17 @@ TEST_CASE_METHOD(stage_fixture,
     CHECK(client.received() == "E(40001) Z(I)");
 }
 
+TEST_CASE_METHOD(
+    stage_fixture,
+    "Session pooling takes a connection of a stopping primary only if another session holds it up")
+{
+    auto stopping = *session.cluster().view;
+    stopping.nodes[primary_node].is_closed = true;
+    session.cluster().publish(std::make_shared<const ha::cluster_view>(stopping), primary_node);
+    CHECK(run(session.lease.obtain(primary_node, false, false)).error.sqlstate == "57P03");
+    REQUIRE_FALSE(session.lease.connection_to(primary_node));
+    session.cluster().note_held_shutdown(primary_node);
+    CHECK(run(session.lease.obtain(primary_node, false, false)).what == opening::outcome::ready);
+}
+
 }  // namespace pgtorii::core::stage_test
