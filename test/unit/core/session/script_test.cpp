@@ -136,7 +136,8 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
     const auto what =
         GENERATE(fault::none, fault::primary_crash, fault::late_primary_crash, fault::standby_crash,
                  fault::lost_connections, fault::lost_client, fault::cancel);
-    for (int step = 0;; step += 10 / test::rounds(10)) {
+    constexpr int stride = 50 / test::rounds(50);
+    for (int step = static_cast<int>(played.name.size()) % stride;; step += stride) {
         CAPTURE(played.name, mode, form, what, step);
         script_fixture fixture{played.parameters + "pool_mode = " + mode};
         const bool was_injected = fixture.play(played, form, what, step);
