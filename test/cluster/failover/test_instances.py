@@ -74,6 +74,9 @@ def test_standbys_the_primary_and_the_instances_change_under_load():
             assert load.take_failures() == set()
 
             wait_for_synchronous_standbys(team)
+            # The leader can have WAL that no standby has received. It then cannot follow, but streams for a moment at
+            # each attempt. If Patroni 3.0 sees that, it lists the server in synchronous_standby_names for good.
+            leader.set_tags(nosync=True)
             leader.kill_server()
             harness.wait_until(lambda: team.leader() not in (-1, team.servers.index(leader)), "Patroni fails over", 60)
             assert load.take_failures() <= {"08006", "08007", "40001"}
