@@ -240,6 +240,8 @@ void cluster::publish_view()
     const auto view = allowed_view();
     if (!publish_to_listeners(view)) return;
     stopping_.on_view(*view_, *view, clock::now());
+    // Causal reads fall back to the primary below, before their worker has this view.
+    pool_.withhold_idle(stopping_.withheld_node());
     const int spared = stopping_.spared_node();
     if (spared >= 0) pool_.drop_ended();
     if (stopping_.node() >= 0 && !std::exchange(is_watching_stop_, true))
@@ -294,6 +296,7 @@ awaitable<> cluster::watch_stopping_primary()
             const auto began = clock::now();
             if (const auto found = co_await list_sessions())
                 stopping_.on_sessions(found->sessions, began);
+            pool_.withhold_idle(stopping_.withheld_node());
         }
         if (const int node = stopping_.node(); node != stopping_.spared_node()) {
             on_each_context([this, node](cluster_context& context) {
@@ -301,8 +304,6 @@ awaitable<> cluster::watch_stopping_primary()
                     [node](const server_link& link) { return link.node() == node; });
                 pool_.drop_node(node);
             });
-        } else {
-            on_each_context([node](cluster_context& context) { context.note_held_shutdown(node); });
         }
         pause.expires_after(period);
         const auto wait_result = co_await pause.async_wait(runtime::tuple_token);

@@ -17,6 +17,7 @@ void stopping_primary::on_view(const ha::cluster_view& before, const ha::cluster
     } else if (node_ != next.primary) {
         node_ = next.primary;
         since_ = now;
+        is_held_up_ = false;
         // A server that was silent meanwhile is starting, and its old connections are dead.
         is_spared_ =
             before.is_valid(node_) && !before.nodes[id].is_doubtful && !before.nodes[id].is_closed;
@@ -32,6 +33,7 @@ void stopping_primary::on_sessions(std::span<const session_facts> sessions, cloc
                      return each.hold_time >= hold_time_min &&
                             std::ranges::count(each.links, node_, &link_facts::node) > 0;
                  });
+    is_held_up_ = is_spared_;
 }
 
 }  // namespace pgtorii::core

@@ -22,10 +22,13 @@ public:
     int node() const { return node_; }
     /// Returns that node while its idle connections are to stay open, and otherwise -1.
     int spared_node() const { return is_spared_ ? node_ : -1; }
+    /// Returns that node unless a session is known to hold up its shutdown, and otherwise -1.
+    int withheld_node() const { return is_held_up_ ? -1 : node_; }
 
 private:
     int node_ = -1;
     bool is_spared_ = false;
+    bool is_held_up_ = false;
     clock::time_point since_{};
 };
 

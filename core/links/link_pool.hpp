@@ -164,6 +164,9 @@ public:
     void set_limits(const slot_limits& limits);
     /// Negative: there is no primary.
     void set_primary(int node);
+    /// Names the node whose idle connections are only for sessions that share connections, or -1.
+    void withhold_idle(int node) { withheld_node_.store(node); }
+    bool withholds_idle(int node) const { return node == withheld_node_.load(); }
 
     /// The pool of this start-up message and credential, made when it is not there. Each `alias` of
     /// a database has pools of its own, since it may have its own pool mode.
@@ -385,6 +388,7 @@ private:
     std::vector<pool_load> failed_checkouts_;
     std::uint64_t failed_checkout_count_ = 0;
     std::atomic<std::uint64_t> generation_{1};
+    std::atomic<int> withheld_node_{-1};
     std::atomic<clock::time_point> defaults_doubted_at_{clock::time_point::min()};
     std::atomic<clock::time_point> roles_altered_at_{clock::time_point::min()};
 };

@@ -30,7 +30,7 @@ void lease::avoid(int node)
 /// A session that keeps its connections must not become the one that holds up a smart shutdown.
 bool lease::may_take_idle(int node) const
 {
-    return shares_connections() || !rejects_connections(node) || cluster_->is_shutdown_held(node);
+    return shares_connections() || !cluster_->links.withholds_idle(node);
 }
 
 task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> stop_condition)

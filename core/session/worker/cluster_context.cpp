@@ -87,7 +87,6 @@ void cluster_context::publish(ha::cluster_view_ptr new_view, int spared_node)
         roles = {};
     }
     view = std::move(new_view);
-    if (held_node_ != spared_node) held_node_ = -1;
     idle.drop_if([this, spared_node](const server_link& link) {
         const auto node = static_cast<std::size_t>(link.node());
         return !view->is_current(link.node(), link.node_generation) ||

@@ -115,9 +115,6 @@ public:
     /// Closes the idle connections to the nodes that reject logins, except `spared_node`.
     void publish(ha::cluster_view_ptr new_view, int spared_node = -1);
     void publish(paused_databases now_paused);
-    /// Records that a session holds up the smart shutdown of the spared node.
-    void note_held_shutdown(int node) { held_node_ = node; }
-    bool is_shutdown_held(int node) const { return node == held_node_; }
     /// Returns true if a node is known to show all commits that precede a logical timestamp
     /// (`ticket`).
     bool has_replayed(int node, std::uint64_t ticket) const;
@@ -137,7 +134,6 @@ private:
     void note_balance_change();
 
     session_home& home_;
-    int held_node_ = -1;
     std::uint16_t balance_epoch_ = 0;
     clock::time_point balance_changed_at_{};
     std::vector<std::uint64_t> causal_waiters_;  // sessions that have ended are ignored

@@ -346,6 +346,20 @@ def test_reads_need_a_primary():
                 primary.stop(signal.SIGTERM)  # a smart shutdown waits for the connection that polls the LSN
 
 
+def test_a_read_that_falls_back_does_not_hold_up_a_smart_shutdown():
+    """In session pooling, the reader would keep the idle connection. The race is short, so it is repeated."""
+    with harness.Cluster(1) as cluster, Gate(cluster, failover_hold_timeout=1, **LONG_WAIT) as gate:
+        primary, standby = cluster.servers
+        for _ in range(6):
+            with gate.session() as earlier:
+                gate.wait_for_primary(0, earlier)
+                earlier.run("SELECT txid_current()")
+                harness.wait_until(lambda: earlier.one(PORT_QUERY) == standby.port, "the standby serves")
+            with gate.wire() as client, meanwhile(lambda: client.query(PORT_QUERY)):
+                primary.stop(signal.SIGTERM)
+            primary.start()
+
+
 def test_a_standby_that_keeps_the_sampler_awake_does_not_hide_writes_from_it(cluster):
     """The sampler polls LSNs with one task per server. A health check that changes the cluster state, or a waiting
     read, would wake all tasks, so this test has neither."""

@@ -106,12 +106,13 @@ TEST_CASE_METHOD(
     stage_fixture,
     "Session pooling takes a connection of a stopping primary only if another session holds it up")
 {
+    session.cluster().links.withhold_idle(primary_node);
     auto stopping = *session.cluster().view;
     stopping.nodes[primary_node].is_closed = true;
     session.cluster().publish(std::make_shared<const ha::cluster_view>(stopping), primary_node);
     CHECK(run(session.lease.obtain(primary_node, false, false)).error.sqlstate == "57P03");
     REQUIRE_FALSE(session.lease.connection_to(primary_node));
-    session.cluster().note_held_shutdown(primary_node);
+    session.cluster().links.withhold_idle(-1);
     CHECK(run(session.lease.obtain(primary_node, false, false)).what == opening::outcome::ready);
 }
 
