@@ -41,9 +41,6 @@ ALLOWED = {folder: {*below, *group[:place]} for group, below in GROUPS for place
 ALLOWED["core/cache"] = set(BELOW_CORE)
 # Files with a wider view, by design.
 EXCEPTIONS = {("core/main.cpp", folder) for folder in ADMIN}
-# They see all parts of a session: the loop, and the entries of the stages that drive other stages.
-WHOLE_SESSION = re.compile(r"core/session/(client_session|request_loop|current_request|relay/relay|finish/finish|"
-                           r"parts/session_(state|view))\.")
 ROUTING_MAY = "ha/view/cluster_view.hpp"  # data only
 IO_FREE = (*CONFIG, "protocol", *ROUTING)
 IO_HEADERS = re.compile(r"<(boost/asio|boost/beast|spdlog|openssl/ssl|sys/socket|sys/epoll)")
@@ -100,8 +97,6 @@ def problems():
         if re.search(r"\bco_spawn\s*\(", text) and name not in ("core/runtime/control/task_group.hpp",
                                                                 "core/runtime/control/task_group.cpp"):
             yield f"{name}: only task_group calls co_spawn"
-        if re.search(r"\bsession_state\s*[&*]", text) and not WHOLE_SESSION.match(name):
-            yield f"{name}: takes the whole session; take its parts, or a view of stage_access.hpp"
         if "asio::detached" in text:
             yield f"{name}: asio::detached is banned"
 

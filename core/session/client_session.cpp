@@ -65,7 +65,7 @@ task<bool> client_session::enter()
 {
     auto& client = session_.client;
     auto& home = session_.home();
-    session_.work = home.take_work();
+    session_.take_work();
     const bool is_in = !client.is_over() && co_await client_login::log_in(client, session_.lease);
     home.end_login(client.id);
     if (!is_in) co_return false;
@@ -106,13 +106,12 @@ task<> client_session::leave()
 {
     bool is_clean = true;
     try {
-        if (!session_.work)
-            session_.work = session_.home().take_work();  // an exception took it away
-        if (has_queued(*session_.work)) co_await abandon_pipeline(session_);
+        session_.take_work();
+        if (has_queued(session_.work())) co_await abandon_pipeline(session_);
         if (session_.client.pool) session_.lease.forget_sequence_values();
         // After a failed COPY, a connection can owe no reply while its server still waits for the
         // rest of a CopyData message. It would take the next client's request for that.
-        if (!session_.client.is_ending && !has_queued(*session_.work) &&
+        if (!session_.client.is_ending && !has_queued(session_.work()) &&
             session_.stream.streaming_bytes() == 0)
             co_await release_after_internal_replies(session_);
         co_await reset_and_release_connections(session_);
@@ -183,7 +182,7 @@ void client_session::signal(std::uint32_t pid, session_signal what)
     if (what == session_signal::terminate_backend) {
         // The sender may terminate these processes, so no other session must get them.
         for (auto& link : session_.lease.links) link->residue.add(residue::late_cancel);
-        if (session_.work) session_.work->use_process_ids().is_terminated = true;
+        if (session_.has_work()) session_.work().use_process_ids().is_terminated = true;
     }
     wake(events);
 }
@@ -200,7 +199,8 @@ std::optional<session_process> client_session::as_process() const
                                 client.wants_cancel && !session_.idle_time.is_counting()};
     for (const auto& link : session_.lease.links) {
         process.backend_pids[link->node()] = link->backend_pid;
-        if (!link->ledger.is_idle() && session_.work && link->node() == session_.work->now.node())
+        if (!link->ledger.is_idle() && session_.has_work() &&
+            link->node() == session_.work().now.node())
             process.active_node = link->node();
         process.is_canceling |= link->cancels_under_way > 0;
     }

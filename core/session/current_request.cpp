@@ -46,7 +46,7 @@ current_request::current_request(session_state& session, const unit& framing)
 void current_request::begin()
 {
     auto& client = session_.client;
-    auto& work = *session_.work;
+    auto& work = session_.work();
     const bool wants_cancel = client.wants_cancel;
     client.begin_request();
     client.wants_cancel = wants_cancel;
@@ -103,7 +103,7 @@ task<> current_request::wait_and_route()
 
 void current_request::adjust_for_setup()
 {
-    if (!session_.work->way.plain_read && is_pending() && is_setting_up(session_))
+    if (!session_.work().way.plain_read && is_pending() && is_setting_up(session_))
         route_setup(session_, framing_, result_.route);
 }
 
@@ -111,7 +111,7 @@ task<> current_request::answer_locally()
 {
     if (!is_pending()) return {};
     result_.was_in_transaction = session_.transaction.status() != 'I';
-    if (session_.work->way.is_command) [[unlikely]]
+    if (session_.work().way.is_command) [[unlikely]]
         return answer_commands();
     session_.client.log_received(session_.client.unread().first(framing_.bytes));
     const auto& route = result_.route;
@@ -151,7 +151,7 @@ task<> current_request::check_out()
         avoid_congested_standby(session_, route);
         if (route.node != session_.lease.main_node()) suspend_short_timeout(session_);
     }
-    auto& way = session_.work->way;
+    auto& way = session_.work().way;
     way.reason = route.choice.reason;
     defers_begin_ = may_defer_begin(session_.client, session_.transaction) &&
                     is_deferrable_begin(session_, framing_);
@@ -165,7 +165,7 @@ task<> current_request::wait_for_connection()
     using admission = client_stream::admission;
     auto& route = result_.route;
     bool has_slot = session_.lease.has_pool_slot_for(route.node) ||
-                    (session_.work->process_ids && take_slot_for_signal(session_, framing_));
+                    (session_.work().process_ids && take_slot_for_signal(session_, framing_));
     if (!has_slot && admitted_ > admission::has_slot) {
         // The request has had its wait before it was read.
         using enum lease::pool_slot_outcome;
@@ -183,7 +183,7 @@ task<> current_request::wait_for_connection()
 task<> current_request::use_connection()
 {
     auto* const link = relay_.link;
-    const bool may_lack_settings = std::exchange(session_.work->way.needs_no_settings, false);
+    const bool may_lack_settings = std::exchange(session_.work().way.needs_no_settings, false);
     if (std::exchange(defers_begin_, false) && link && !session_.client.is_over() &&
         defer_begin(session_, *link, framing_)) {
         result_.take(request_outcome::answered_locally);
@@ -207,7 +207,7 @@ void current_request::send()
 {
     bypasses_primary_ = result_.was_in_transaction || has_unmovable_state(session_);
     if (!is_pending()) return;
-    auto& work = *session_.work;
+    auto& work = session_.work();
     bypasses_primary_ = bypasses_primary_ && relay_.link->node() != session_.lease.main_node();
     work.way.reason = result_.route.choice.reason;  // the checkout may have changed the route
     work.timer.wait_time = session_.home().loop.now() - session_.client.state_since;
@@ -226,7 +226,7 @@ void current_request::start_relay()
 task<> current_request::close()
 {
     if (!is_pending()) return {};
-    if (must_wait_to_close(*session_.work, relay_))
+    if (must_wait_to_close(session_.work(), relay_))
         return take_outcome(wait_and_close_request(session_, relay_));
     result_.take(close_request(session_, relay_.link));
     return {};
@@ -235,7 +235,7 @@ task<> current_request::close()
 bool current_request::finish()
 {
     if (has_rest_) return true;
-    auto& work = *session_.work;
+    auto& work = session_.work();
     if (session_.lease.has_extra_slot()) [[unlikely]]
         release_signal_slot(session_);
     if ((bypasses_primary_ || work.is_timeout_suspended) && !has_queued(work))
@@ -250,7 +250,7 @@ bool current_request::finish()
 
 bool current_request::take_queued()
 {
-    auto& work = *session_.work;
+    auto& work = session_.work();
     if (!has_queued(work)) [[likely]] {
         work.pipeline.reset();
         return false;

@@ -12,15 +12,15 @@ namespace pgtorii::core {
 namespace {
 
 /// Forwards a server's asynchronous messages. Returns false if the connection is lost.
-bool read_idle_connection(internal_query_access session, server_link& link)
+bool read_idle_connection(session_state& session, server_link& link)
 {
     auto& internal = session.work().internal;
-    bool is_alive = !session.lease().is_dead(link) && link.flush();
-    while (is_alive && link.transport.is_readable() && session.client().output.is_empty()) {
+    bool is_alive = !session.lease.is_dead(link) && link.flush();
+    while (is_alive && link.transport.is_readable() && session.client.output.is_empty()) {
         internal.set_reading(!link.ledger.is_idle());
         const auto& error = session.work().lost_error;
         const auto* const earlier = error.get();
-        is_alive = session.replies().read(link);
+        is_alive = read_replies(session, link);
         internal.set_reading(false);
         // Do not wait for the close: the loss of another connection meanwhile would clear the
         // error.
@@ -30,18 +30,18 @@ bool read_idle_connection(internal_query_access session, server_link& link)
 }
 
 /// Handles the loss of an idle session's connection. Returns false if the session must end.
-bool handle_idle_connection_loss(connection_access session, server_link& link)
+bool handle_idle_connection_loss(session_state& session, server_link& link)
 {
     auto& work = session.work();
     // The primary may have changed or be down, so the node with the session's state counts too.
     const bool is_main =
-        &link == session.lease().main_connection() || link.node() == session.pinning().state_node();
+        &link == session.lease.main_connection() || link.node() == session.pinning.state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {
         link.residue.add(residue::broken);
         return false;  // an error cannot follow a partly forwarded message
     }
     const int node = link.node();
-    const bool has_transaction = session.transaction().status() != 'I';
+    const bool has_transaction = session.transaction.status() != 'I';
     const bool has_specific_error =
         work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
     if (is_main && has_transaction && !has_unmovable_state(session) && !has_specific_error) {
@@ -50,26 +50,26 @@ bool handle_idle_connection_loss(connection_access session, server_link& link)
         return true;
     }
     if (is_main && (has_transaction || has_unmovable_state(session))) {
-        if (!session.client().is_gone)
-            session.client().send_fatal(
-                work.lost_error ? *work.lost_error
-                                : state_lost_error(session.lease(), session.pinning(), node));
+        if (!session.client.is_gone)
+            session.client.send_fatal(work.lost_error
+                                          ? *work.lost_error
+                                          : state_lost_error(session.lease, session.pinning, node));
         link.residue.add(residue::broken);
         return false;
     }
     // No work was in progress, so the next statement simply gets a new connection.
     if (!work.lost_error) session.cluster().request_health_check(node);
-    drop_connection(session.client(), session.lease(), work, link);
-    if (is_main) session.pinning().unpin();  // nothing is left that a pin could protect
+    drop_connection(session.client, session.lease, work, link);
+    if (is_main) session.pinning.unpin();  // nothing is left that a pin could protect
     return true;
 }
 
 }  // namespace
 
-bool handle_idle_events(connection_access session)
+bool handle_idle_events(session_state& session)
 {
-    auto& links = session.lease().links;
-    session.client().wants_cancel = false;  // there is no statement to cancel
+    auto& links = session.lease.links;
+    session.client.wants_cancel = false;  // there is no statement to cancel
     for (std::size_t i = 0; i < links.size();) {
         auto& link = *links[i];
         const bool is_alive = read_idle_connection(session, link);
@@ -78,8 +78,8 @@ bool handle_idle_events(connection_access session)
             continue;
         }
         if (is_alive) {
-            if (session.lease().balanced_node == link.node()) session.lease().balanced_node = -1;
-            drop_connection(session.client(), session.lease(), session.work(), link);
+            if (session.lease.balanced_node == link.node()) session.lease.balanced_node = -1;
+            drop_connection(session.client, session.lease, session.work(), link);
         } else if (!handle_idle_connection_loss(session, link)) {
             return false;
         }

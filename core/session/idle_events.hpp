@@ -1,13 +1,13 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
 // Handles what servers send while a session waits for its client.
 
 /// Handles notifications and closed connections. Returns false if the session is over.
-bool handle_idle_events(connection_access session);
+bool handle_idle_events(session_state& session);
 
 }  // namespace pgtorii::core

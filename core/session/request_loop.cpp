@@ -52,16 +52,16 @@ task<bool> serve_request(session_state& session, unit framing)
 
 /// Returns true if pgtorii is shutting down, and the client has all its replies and no open
 /// transaction.
-bool is_finished(inspection_access session)
+bool is_finished(const session_state& session)
 {
-    return session.client().is_finishing && !session.transaction().is_open() &&
-           session.client().output.is_empty() && !session.lease().has_partial_reply() &&
-           !session.stream().drops_until_sync();
+    return session.client.is_finishing && !session.transaction.is_open() &&
+           session.client.output.is_empty() && !session.lease.has_partial_reply() &&
+           !session.stream.drops_until_sync();
 }
 
 // These functions wrap the waits between requests as tasks for begin_work().
 
-task<bool> check_state(state_check_access session)
+task<bool> check_state(session_state& session)
 {
     co_await check_session_state(session);
     session.work().prefetched.clear();
@@ -111,11 +111,11 @@ task<bool> go_idle(session_state& session, bool& is_over)
     bool keeps_connections = session.effects.ddl_series.is_under_way() &&
                              session.lease.shares_connections() && !session.lease.links.empty() &&
                              !session.transaction.is_open() &&
-                             expects_more_ddl(client, *session.work);
+                             expects_more_ddl(client, session.work());
     if (session.lease.shares_connections() && !keeps_connections && !try_release(session))
         return check_state(session);
     if (!session.lease.shares_connections() && is_state_check_due(session)) [[unlikely]] {
-        keeps_connections = postpones_state_check(client, *session.work);
+        keeps_connections = postpones_state_check(client, session.work());
         if (!keeps_connections) return check_state(session);
     }
     // Read now what a function may have set on a standby, which could be lost while the client is
@@ -124,16 +124,16 @@ task<bool> go_idle(session_state& session, bool& is_over)
         has_standby_to_check(session.transaction, session.lease))
         return check_standbys(session);
     if (session.transaction.is_deferred() &&
-        has_deferral_expired(client, session.transaction, *session.work))
+        has_deferral_expired(client, session.transaction, session.work()))
         return begin_between_requests(session);
-    if (session.work->standby.is_idle()) leave_idle_standby(session);
+    if (session.work().standby.is_idle()) leave_idle_standby(session);
     session.idle_time.begin(session.transaction.is_open());
     client.note_activity(session.transaction.status() == 'I'
                              ? session_activity::idle
                              : session_activity::idle_in_transaction);
     if (session.stream.has_partial_request(client.input.size())) return wait_for_message(session);
-    if (session.transaction.status() == 'I' && !keeps_connections && session.work->is_done())
-        session.home().rest(session.work);
+    if (session.transaction.status() == 'I' && !keeps_connections && session.work().is_done())
+        session.rest_work();
     return {};
 }
 
@@ -159,7 +159,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     }
     // Run the session state check at once if its result was prefetched with the check for catalog
     // changes.
-    if (session.effects.may_have_unknown_state() && !session.work->prefetched.empty() &&
+    if (session.effects.may_have_unknown_state() && !session.work().prefetched.empty() &&
         !client.is_over() && !session.effects.ddl_series.is_under_way() &&
         is_state_check_due(session)) [[unlikely]]
         return check_state(session);
@@ -190,10 +190,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
 
 void take_events(session_state& session, std::uint32_t events)
 {
-    if (session.work)
-        session.work->stop_resting();
-    else
-        session.work = session.home().take_work();
+    session.take_work();
     session.client.note(events);
     note_idle(session.client, session.lease, session.idle_time, events);
 }

@@ -2,7 +2,6 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/session_state.hpp"
-#include "core/session/parts/stage_access.hpp"
 
 // Runs the requests of a session through the stages.
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/statistics/census.hpp"
 
 namespace pgtorii::core {
@@ -10,5 +10,5 @@ inline constexpr std::string_view bound_by_transaction = "a transaction";
 inline constexpr std::string_view bound_by_statement = "a statement";
 
 /// Describes a session for SHOW and REST: its client, its activity, and what keeps it on a server.
-session_facts facts_of(report_access session);
+session_facts facts_of(const session_state& session);
 }  // namespace pgtorii::core

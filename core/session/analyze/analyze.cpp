@@ -86,11 +86,11 @@ private:
 };
 
 /// Decodes a single-statement request. Returns false if the request has another form.
-bool read_single_statement(analysis_access session, std::size_t length,
+bool read_single_statement(session_state& session, std::size_t length,
                            bool accepts_any_text = false)
 {
     auto& items = session.work().items;
-    const auto bytes = session.client().input.bytes().first(length);
+    const auto bytes = session.client.input.bytes().first(length);
     single_statement_matcher matcher{accepts_any_text};
     prepared_ptr bound;
     for (std::size_t at = 0; at < length;) {
@@ -99,7 +99,7 @@ bool read_single_statement(analysis_access session, std::size_t length,
         const bool is_end = header.type == 'S' && matcher.has_executed() && at + total == length;
         const auto body = bytes.subspan(at + protocol::frame_header::size, header.body_size());
         if (!is_end &&
-            !matcher.take(session.client(), session.record(), session.lease(), header.type, body))
+            !matcher.take(session.client, session.record, session.lease, header.type, body))
             return false;
         auto& item = items.emplace_back();
         item.type = header.type;
@@ -108,8 +108,8 @@ bool read_single_statement(analysis_access session, std::size_t length,
         item.names_portal = header.type != 'P' && !is_end;
         if (!is_end) item.statement = bound ? bound : matcher.statement();
         if (header.type == 'B' && item.statement->facts->first().calls_set_config) {
-            bound = bind_settings(*item.statement, body,
-                                  session.client().text_rules.ascii_safe_encoding);
+            bound =
+                bind_settings(*item.statement, body, session.client.text_rules.ascii_safe_encoding);
             item.make_extra().bound = bound;
         }
         at += total;
@@ -138,20 +138,20 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     return {analyzed_request::kind::query, sql};
 }
 
-analyzed_request analyze_extended(analysis_access session, const unit& request)
+analyzed_request analyze_extended(session_state& session, const unit& request)
 {
     auto& work = session.work();
     work.needed_statements.clear();
     work.facts = nullptr;
     work.judged = nullptr;
     work.way.is_single_statement = false;
-    if (session.transaction().is_in_request()) return {analyzed_request::kind::messages};
+    if (session.transaction.is_in_request()) return {analyzed_request::kind::messages};
 
     work.names.clear();
     work.portals.forget_journal();
     const bool is_whole =
         request.type == unit::kind::extended && request.is_whole && request.has_end;
-    if (!is_whole || session.transaction().status() == 'E' ||
+    if (!is_whole || session.transaction.status() == 'E' ||
         !read_single_statement(session, request.bytes)) {
         work.items.clear();
         return {analyzed_request::kind::messages};
@@ -165,7 +165,7 @@ analyzed_request analyze_extended(analysis_access session, const unit& request)
 
 }  // namespace
 
-analyzed_request analyze_request(analysis_access session, const unit& request)
+analyzed_request analyze_request(session_state& session, const unit& request)
 {
     auto& work = session.work();
     work.items.clear();
@@ -173,16 +173,16 @@ analyzed_request analyze_request(analysis_access session, const unit& request)
     work.way.plain_read = nullptr;
     work.way.is_command = false;
     return request.type == unit::kind::query
-               ? analyze_query(session.client(), session.record(), work, request)
+               ? analyze_query(session.client, session.record, work, request)
                : analyze_extended(session, request);
 }
 
-std::optional<std::string_view> analyze_ahead(analysis_access session, const unit& request)
+std::optional<std::string_view> analyze_ahead(session_state& session, const unit& request)
 {
     auto& work = session.work();
     if (request.type == unit::kind::query) {
-        const auto sql = *whole_query_text(session.client().unread());
-        analyze(session.client(), work, sql);
+        const auto sql = *whole_query_text(session.client.unread());
+        analyze(session.client, work, sql);
         return sql;
     }
     work.items.reserve(std::string_view{"PBDES"}.size());

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <cstdint>
 #include <span>
@@ -29,11 +29,11 @@ struct analyzed_request {
 
 /// Analyzes a request, or the next segment (the part for one node) of the current one. May be
 /// called again after a wait.
-analyzed_request analyze_request(analysis_access session, const unit& request);
+analyzed_request analyze_request(session_state& session, const unit& request);
 /// Analyzes a complete pipelined request that follows the current one. The result goes to `items`,
 /// `facts` and `way` of session.work(), which must be empty. Returns its text, or nullopt unless it
 /// is a Query or a single statement.
-std::optional<std::string_view> analyze_ahead(analysis_access session, const unit& request);
+std::optional<std::string_view> analyze_ahead(session_state& session, const unit& request);
 
 /// Returns the text of the Query that begins `messages`, or nullopt if there is none or it is
 /// incomplete.

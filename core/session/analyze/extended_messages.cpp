@@ -62,14 +62,14 @@ void look_up_names(const client& client, session_record& record, unit_at_work& w
 
 }  // namespace
 
-void decode_message(analysis_access session, protocol::frame_header header, std::size_t at,
+void decode_message(session_state& session, protocol::frame_header header, std::size_t at,
                     request_message& item)
 {
     item.type = header.type;
     item.offset = static_cast<std::uint32_t>(at);
     item.total = static_cast<std::uint32_t>(header.total());
     const std::span<const std::byte> body =
-        session.client().input.bytes().subspan(at + 5, header.body_size());
+        session.client.input.bytes().subspan(at + 5, header.body_size());
     const auto take_portal = [&](std::string_view name) {
         item.names_portal = true;
         item.name = significant_part(name);
@@ -84,9 +84,8 @@ void decode_message(analysis_access session, protocol::frame_header header, std:
             item.name_bytes = static_cast<std::uint32_t>(parse->statement.size());
             // The server must reject a duplicate name itself, so it needs the existing statement.
             if (item.name_bytes > 0)
-                note_conflict(session.record(), session.work(), item, parse->statement);
-            item.statement =
-                statement_of(session.client(), session.record(), session.lease(), *parse);
+                note_conflict(session.record, session.work(), item, parse->statement);
+            item.statement = statement_of(session.client, session.record, session.lease, *parse);
         }
         break;
     case 'B':
@@ -94,16 +93,16 @@ void decode_message(analysis_access session, protocol::frame_header header, std:
             item.is_broken = false;
             take_portal(bind->portal);
             item.statement =
-                as_parsed_now(session.client(), session.record(),
-                              statement_named(session.record(), session.work(), bind->statement));
+                as_parsed_now(session.client, session.record,
+                              statement_named(session.record, session.work(), bind->statement));
             note_bind_formats(item.statement, *bind, body);
             if (!item.statement)
                 item.make_extra().unknown_name = significant_part(bind->statement);
             else if (item.statement->facts && item.statement->facts->first().calls_set_config)
                 item.make_extra().bound = bind_settings(
-                    *item.statement, body, session.client().text_rules.ascii_safe_encoding);
+                    *item.statement, body, session.client.text_rules.ascii_safe_encoding);
             else if (item.statement->facts && item.statement->facts->uses_process_ids)
-                look_up_for_bind(session.client(), session.work(), item, body);
+                look_up_for_bind(session.client, session.work(), item, body);
         }
         break;
     case 'D':
@@ -114,11 +113,11 @@ void decode_message(analysis_access session, protocol::frame_header header, std:
             take_portal(named->name);
             item.names_portal = named->kind == 'P';
             if (!item.names_portal) {
-                item.statement = statement_named(session.record(), session.work(), named->name);
+                item.statement = statement_named(session.record, session.work(), named->name);
                 if (header.type == 'D' && item.statement) {
                     item.statement->inferred.on_describe();
-                    item.statement = as_parsed_now(session.client(), session.record(),
-                                                   std::move(item.statement));
+                    item.statement =
+                        as_parsed_now(session.client, session.record, std::move(item.statement));
                 }
                 if (!item.statement) item.make_extra().unknown_name = significant_part(named->name);
             }
@@ -136,7 +135,7 @@ void decode_message(analysis_access session, protocol::frame_header header, std:
         if (header.type == 'F') item.function = function_of(body);
         break;
     }
-    look_up_names(session.client(), session.record(), session.work(), item);
+    look_up_names(session.client, session.record, session.work(), item);
 }
 
 request_message decode_message_head(const client& client, const session_record& record,

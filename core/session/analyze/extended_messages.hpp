@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -8,7 +8,7 @@ namespace pgtorii::core {
 
 /// Decodes one message. A malformed message goes to the server unchanged, and the server rejects
 /// it.
-void decode_message(analysis_access session, protocol::frame_header header, std::size_t at,
+void decode_message(session_state& session, protocol::frame_header header, std::size_t at,
                     request_message& item);
 /// Decodes only the names of a Parse or Bind that is too long to buffer. Such a statement cannot be
 /// replayed: it stays on the primary, and its text serves only the log.

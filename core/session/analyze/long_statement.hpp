@@ -2,7 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/client.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "routing/sql/fact_cache.hpp"
 
 #include <cstddef>

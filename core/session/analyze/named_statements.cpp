@@ -216,14 +216,14 @@ void close_everywhere(const lease& lease, const std::string& name)
     }
 }
 
-void close_locally(analysis_access session, const request_message& item)
+void close_locally(session_state& session, const request_message& item)
 {
     if (item.names_portal) {
         session.work().portals.close(item.name);
     } else if (item.statement) {
         session.work().names.forget(item.statement->name);
-        session.record().prepared.remove(item.statement->name);
-        close_everywhere(session.lease(), item.statement->name);
+        session.record.prepared.remove(item.statement->name);
+        close_everywhere(session.lease, item.statement->name);
     }
     session.home().replies.close_complete();
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "protocol/client_messages.hpp"
 
 #include <functional>
@@ -51,7 +51,7 @@ void note_text_setting_changed(session_record& record, const lease& lease);
 /// Makes each connection that still has the dropped statement `name` close it at its next use.
 void close_everywhere(const lease& lease, const std::string& name);
 /// Applies a Close, and appends CloseComplete to the messages being built for the client.
-void close_locally(analysis_access session, const request_message& item);
+void close_locally(session_state& session, const request_message& item);
 /// Records that a server has run PREPARE.
 void note_prepared(const client& client, session_record& record, server_link& link,
                    const std::string& name, std::string_view text);

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "protocol/client_messages.hpp"
 
 #include <cstddef>
@@ -26,7 +26,7 @@ void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names
 void learn_parameter_types(const client& client, const prepared_statement& statement,
                            std::span<const std::byte> description);
 /// Records the parameter types in a server's reply to the Describe with this tag.
-void on_parameter_description(pinning_access session, server_link& link, std::uint32_t tag,
+void on_parameter_description(session_state& session, server_link& link, std::uint32_t tag,
                               std::span<const std::byte> description);
 
 }  // namespace pgtorii::core

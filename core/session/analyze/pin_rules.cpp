@@ -54,7 +54,7 @@ const char* pin_reason_for(doubt cause)
 
 /// Pins the session for state that is known to persist. Temporary tables and similar objects pin it
 /// only once they exist: see pin_for_completed().
-void pin_for_state(pinning_access session, const verdict& found)
+void pin_for_state(session_state& session, const verdict& found)
 {
     if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
     if (found.leaves(verdict::advisory_locks))
@@ -69,15 +69,15 @@ void pin_for_state(pinning_access session, const verdict& found)
         pin(session, "a function whose effect stays with its session");
 }
 
-void pin_for_unknown_effects(pinning_access session, doubt cause)
+void pin_for_unknown_effects(session_state& session, doubt cause)
 {
     const auto& work = session.work();
     const bool is_long = work.facts == session.home().unreadable_facts;
     const bool uses_state_check =
         routing::is_unlikely(cause) ||
-        (cause == doubt::unparsed && is_trusted(session.client(), doubt::function));
+        (cause == doubt::unparsed && is_trusted(session.client, doubt::function));
     pin(session, is_long ? "a text longer than long_statement_size_max" : pin_reason_for(cause),
-        uses_state_check ? pin_end::audit : unpin_condition_for_unknown_function(session.client()));
+        uses_state_check ? pin_end::audit : unpin_condition_for_unknown_function(session.client));
 }
 
 /// Records that the connection may have settings that the session has not recorded.
@@ -88,63 +88,62 @@ void mark_unknown_state(const lease& lease, pending_effects& effects, server_lin
     effects.note_unknown_state();
 }
 
-void note_unknown_state(pinning_access session, server_link& link, doubt cause)
+void note_unknown_state(session_state& session, server_link& link, doubt cause)
 {
     link.doubt_mark_statement();
     link.doubt_reset_statements();
-    if (routing::is_unlikely(cause) && !needs_effect_analysis(session.client(), session.lease()))
+    if (routing::is_unlikely(cause) && !needs_effect_analysis(session.client, session.lease))
         return;
     link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
                                                  : residue::names_by_code);
     link.residue.add(residue::hidden_settings);
     link.may_have_odd_settings = true;
-    if (is_trusted(session.client(), cause)) return;
-    session.work().now.is_sole_pin_cause = !session.pinning().is_pinned() &&
-                                           !session.effects().search_path_may_differ() &&
-                                           !has_unknown_state(session.lease(), session.effects());
-    mark_unknown_state(session.lease(), session.effects(), link, cause);
+    if (is_trusted(session.client, cause)) return;
+    session.work().now.is_sole_pin_cause = !session.pinning.is_pinned() &&
+                                           !session.effects.search_path_may_differ() &&
+                                           !has_unknown_state(session.lease, session.effects);
+    mark_unknown_state(session.lease, session.effects, link, cause);
     if (!routing::is_unlikely(cause) || cause == doubt::no_facts)
-        session.effects().note_private_plans();
+        session.effects.note_private_plans();
     pin_for_unknown_effects(session, cause);
-    if (!needs_effect_analysis(session.client(), session.lease())) return;
-    session.effects().note_search_path_change();
-    if (link.node() == session.lease().main_node())
-        session.effects().note_unknown_code_on_primary();
+    if (!needs_effect_analysis(session.client, session.lease)) return;
+    session.effects.note_search_path_change();
+    if (link.node() == session.lease.main_node()) session.effects.note_unknown_code_on_primary();
 }
 
 /// Records on the connection the custom settings that a statement may define, before it is sent.
 /// The session adopts them only when the statement has run (apply_effects). Until then they count
 /// as another session's, which at worst costs a new connection.
-void note_custom_names(analysis_access session, server_link& link, const auto& facts)
+void note_custom_names(session_state& session, server_link& link, const auto& facts)
 {
     const bool is_refused =
-        session.transaction().status() == 'E' && !session.work().now.may_end_failed_state;
-    if (is_refused || !link.custom_names.add(facts, session.client().identity())) return;
-    if (link.custom_names == session.record().custom_names)
-        link.custom_names = session.record().custom_names;
+        session.transaction.status() == 'E' && !session.work().now.may_end_failed_state;
+    if (is_refused || !link.custom_names.add(facts, session.client.identity())) return;
+    if (link.custom_names == session.record.custom_names)
+        link.custom_names = session.record.custom_names;
 }
 
 /// In session pooling, makes the next read check whether it must still go to the primary.
-void recheck_read_pin(pinning_access session, server_link& link,
+void recheck_read_pin(session_state& session, server_link& link,
                       const routing::statement_facts& facts)
 {
-    auto& tracker = session.record().tracker;
+    auto& tracker = session.record.tracker;
     const bool may_change = facts.calls_set_config ||
                             (facts.creates_temp && !facts.drops_at_commit) ||
                             (tracker.is_pinned() && (facts.effects_unknown || may_end_pin(facts)));
-    if (!may_change || link.node() != session.lease().main_node()) return;
+    if (!may_change || link.node() != session.lease.main_node()) return;
     tracker.doubt_pin();
-    mark_unknown_state(session.lease(), session.effects(), link, doubt::no_facts);
+    mark_unknown_state(session.lease, session.effects, link, doubt::no_facts);
 }
 
-void note_temporary(pinning_access session, const verdict& found)
+void note_temporary(session_state& session, const verdict& found)
 {
-    auto& tables = session.record().temporary;
-    auto& effects = session.effects();
+    auto& tables = session.record.temporary;
+    auto& effects = session.effects;
     if (effects.note_temporary_object() && !effects.catalog.has_unknown_change()) tables.reset();
     using kind = temporary_tables::kind;
     tables.add(found.temporary, found.creates_temporary_code ? kind::unknown : kind::plain);
-    session.record().tracker.note_temporary_table();
+    session.record.tracker.note_temporary_table();
 }
 
 /// Marks the temporary tables that DDL names as having unknown effects. DDL may add code to a
@@ -170,10 +169,10 @@ void note_altered_tables(temporary_tables& tables, const routing::statement_fact
     tables.add(names, temporary_tables::kind::unknown);
 }
 
-bool is_rollback(pinning_access session)
+bool is_rollback(session_state& session)
 {
     const auto& work = session.work();
-    const auto& tracker = session.record().tracker;
+    const auto& tracker = session.record.tracker;
     return tracker.unit_is_single() && !work.way.is_pipeline && !work.now.has_failed() &&
            work.items.empty() && work.facts && work.facts->first().kind == statement_kind::rollback;
 }
@@ -191,11 +190,11 @@ bool may_change_literals(session_record& record, const routing::statement_facts&
 
 }  // namespace
 
-void pin(pinning_access session, const char* reason, pin_end until, std::uint8_t state_kinds)
+void pin(session_state& session, const char* reason, pin_end until, std::uint8_t state_kinds)
 {
     session.work().now.pins = true;
-    session.pinning().suspect_state(reason, session.lease().main_node(), until);
-    if (session.lease().shares_connections()) session.pinning().pin(reason, state_kinds);
+    session.pinning.suspect_state(reason, session.lease.main_node(), until);
+    if (session.lease.shares_connections()) session.pinning.pin(reason, state_kinds);
 }
 
 pin_end unpin_condition_for_unknown_function(const client& client)
@@ -206,11 +205,11 @@ pin_end unpin_condition_for_unknown_function(const client& client)
     return uses_state_check ? pin_end::audit : pin_end::discard;
 }
 
-void pin_if_tracker_pinned(pinning_access session)
+void pin_if_tracker_pinned(session_state& session)
 {
-    if (!session.pinning().is_pinned() && session.record().tracker.is_pinned())
+    if (!session.pinning.is_pinned() && session.record.tracker.is_pinned())
         pin(session, "a statement that may have any effect",
-            unpin_condition_for_unknown_function(session.client()));
+            unpin_condition_for_unknown_function(session.client));
 }
 
 void show_read_pin(const client& client, const session_record& record, pinning& pinning)
@@ -223,11 +222,11 @@ void show_read_pin(const client& client, const session_record& record, pinning& 
     pinning.list_unless_pinned(is_relevant ? reason : nullptr);
 }
 
-void note_verdict(pinning_access session, server_link& link, const verdict& found)
+void note_verdict(session_state& session, server_link& link, const verdict& found)
 {
-    auto& effects = session.effects();
-    auto& pinning = session.pinning();
-    const bool is_main = link.node() == session.lease().main_node();
+    auto& effects = session.effects;
+    auto& pinning = session.pinning;
+    const bool is_main = link.node() == session.lease.main_node();
     const bool is_main_free = pinning.state_node() < 0;
     if (found.state != 0) {
         if (found.state != verdict::recorded_settings) link.residue.add(residue::pinning_state);
@@ -238,7 +237,7 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
         }
         if (found.computes_local_name) {
             link.custom_names.add_computed_locally();
-            session.record().custom_names.add_computed_locally();
+            session.record.custom_names.add_computed_locally();
         }
         pin_for_state(session, found);
         if (found.leaves(verdict::settings | verdict::set_by_code) ||
@@ -248,23 +247,23 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
             link.residue.add(residue::names_by_code);
             if (found.leaves(verdict::namespace_))
                 effects.note_private_plans();  // a setting with an unknown name may affect plans
-            mark_unknown_state(session.lease(), effects, link, doubt::function);
+            mark_unknown_state(session.lease, effects, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
-            session.record().tracker.pin(routing::session_tracker::pin_cause::custom_setting);
+            session.record.tracker.pin(routing::session_tracker::pin_cause::custom_setting);
         if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
     }
     // The code may have been replaced since its analysis.
     if (found.has_replaceable_code) link.residue.add(residue::hidden_settings);
     const bool pins_code =
-        session.lease().shares_connections() &&
-        session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;
+        session.lease.shares_connections() &&
+        session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, pin_reason_for(doubt::function));
     if (!is_main && is_main_free) pinning.withdraw_suspicion();
     link.judged_names.add(found.doubt == doubt::none ? found.used_names : routing::all_names);
     if (found.folds_settings) effects.note_private_plans();
     effects.catalog.add_ddl(found.ddl, found.changed_names);
-    if (!is_main || !needs_effect_analysis(session.client(), session.lease())) return;
+    if (!is_main || !needs_effect_analysis(session.client, session.lease)) return;
     // RESET undoes a login trigger's settings, but the connection for catalog lookups still has
     // them.
     if (found.leaves(verdict::namespace_) ||
@@ -278,24 +277,23 @@ void note_verdict(pinning_access session, server_link& link, const verdict& foun
         effects.catalog.rely_on_names(found.used_names & ~routing::dependent_objects);
     if ((relies_on_catalog || found.changed_names != 0) && !effects.catalog.has_dependency())
         effects.catalog.rely_on_revision(
-            session.client().catalog().min_revision_for(session.work().way.catalog_revision));
+            session.client.catalog().min_revision_for(session.work().way.catalog_revision));
 }
 
-void note_defined_settings(pinning_access session, server_link& link,
+void note_defined_settings(session_state& session, server_link& link,
                            const routing::statement_facts& facts)
 {
     for_each_nested_statement(
-        session.record(), session.work(), facts, [&](const routing::statement_facts& each) {
+        session.record, session.work(), facts, [&](const routing::statement_facts& each) {
             if (each.told_settings.empty())
                 note_custom_names(session, link, each);
-            else if (link.unconfirmed_names.add(each, session.client().identity()))
-                session.effects().note_unconfirmed_names();
-            if (may_change_literals(session.record(), each)) session.effects().note_private_plans();
-            if (each.names_settings) session.effects().catalog.note_setting_names();
+            else if (link.unconfirmed_names.add(each, session.client.identity()))
+                session.effects.note_unconfirmed_names();
+            if (may_change_literals(session.record, each)) session.effects.note_private_plans();
+            if (each.names_settings) session.effects.catalog.note_setting_names();
 
-            if (session.pinning().is_pinned() && may_end_pin(each))
-                session.pinning().request_check();
-            if (!session.lease().shares_connections()) recheck_read_pin(session, link, each);
+            if (session.pinning.is_pinned() && may_end_pin(each)) session.pinning.request_check();
+            if (!session.lease.shares_connections()) recheck_read_pin(session, link, each);
         });
 }
 
@@ -304,38 +302,38 @@ void note_temporary_ddl(session_record& record, const routing::query_facts& text
     for (const auto& each : text.statements) note_altered_tables(record.temporary, each);
 }
 
-void note_bound_settings(pinning_access session, server_link& link,
+void note_bound_settings(session_state& session, server_link& link,
                          const prepared_statement& executed)
 {
     // These setting names come from Bind parameters. note_defined_settings() has already arranged
     // to ask the server which of them were defined.
     for (const auto& name : executed.bound_names)
-        link.unconfirmed_names.add(name, session.client().identity());
+        link.unconfirmed_names.add(name, session.client.identity());
     const std::span<const routing::assignment> assignments = executed.bound_assignments;
     note_custom_names(session, link, assignments);
     if (std::ranges::any_of(assignments, affects_parsing, &routing::assignment::name))
-        session.effects().note_private_plans();
+        session.effects.note_private_plans();
 }
 
-bool review_transaction_effects(pinning_access session, server_link& link, char status)
+bool review_transaction_effects(session_state& session, server_link& link, char status)
 {
-    auto& effects = session.effects();
+    auto& effects = session.effects;
     auto& progress = session.work().now;
-    auto& catalog = session.client().catalog();
+    auto& catalog = session.client.catalog();
     // The statement may have run newer code than the catalog cache described.
     const auto [relied_on, used] = effects.catalog.take_dependency();
     // A deferred trigger runs after the transaction's own DDL.
     const bool precedes_own_ddl = routing::overlap(used, effects.catalog.changed_names());
     if (effects.catalog.has_ddl() && is_rollback(session)) {
         withdraw_ddl(session);
-        if (effects.catalog.take_unknown_change()) session.record().temporary.forget();
+        if (effects.catalog.take_unknown_change()) session.record.temporary.forget();
         ++catalog.generation;  // outdates the statements prepared in the transaction
     }
     const bool has_ddl = effects.catalog.has_ddl();
     if (effects.catalog.take_setting_names()) catalog.settings.expire({});
     if (auto* const cache = session.cluster().cache;
         cache && used != 0 &&
-        !table_version::is_quiet(cache->tables.of(session.client().database(), {})->now()))
+        !table_version::is_quiet(cache->tables.of(session.client.database(), {})->now()))
         catalog.note_concurrent_write(used);
     // The tables of the DDL may have got a parent or a child since their lookup.
     if (has_ddl && (effects.catalog.changed_names() & routing::dependent_objects) != 0 &&
@@ -346,22 +344,22 @@ bool review_transaction_effects(pinning_access session, server_link& link, char 
         used != 0 && (precedes_own_ddl || catalog.has_changed_since(relied_on, used) ||
                       !link.plan_age.is_current(catalog.name_hidden_at(), false));
     if (has_concurrent_ddl) {
-        session.cluster().invalidate_results(session.client().database());
+        session.cluster().invalidate_results(session.client.database());
         effects.catalog.note_concurrent_ddl();
     }
     if (has_concurrent_ddl ||
         (effects.commit_may_run_code() && !link.residue.has(residue::unknown_state)))
         note_unknown_state(session, link, doubt::no_facts);
-    session.pinning().note_answer();
+    session.pinning.note_answer();
     if (status == 'I') effects.end_transaction();
     // After known DDL, a query for catalog changes would always find some, so assume the worst.
     if (has_ddl && status == 'I' && effects.catalog.take_unknown_change()) {
         effects.catalog.add_ddl(routing::ddl_scope::cluster, routing::all_names);
-        session.record().temporary.forget();
+        session.record.temporary.forget();
     }
     if (!effects.facts_may_be_stale()) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !progress.is_open_ended() &&
-                           !session.client().is_over() && !session.work().internal.is_reading() &&
+                           !session.client.is_over() && !session.work().internal.is_reading() &&
                            !has_queued(session.work());
     if (can_check)
         progress.hold_ready_for_catalog_check();
@@ -370,56 +368,56 @@ bool review_transaction_effects(pinning_access session, server_link& link, char 
     return can_check;
 }
 
-void withdraw_ddl(pinning_access session)
+void withdraw_ddl(session_state& session)
 {
-    auto& effects = session.effects();
+    auto& effects = session.effects;
     effects.catalog.forget_ddl();
     if (session.work().now.is_sole_pin_cause) (void)effects.catalog.take_unknown_change();
 }
 
-void withdraw_effects(pinning_access session, server_link& link)
+void withdraw_effects(session_state& session, server_link& link)
 {
-    auto& effects = session.effects();
+    auto& effects = session.effects;
     // In a transaction block, the earlier statements still count.
-    const bool is_alone = session.transaction().status() == 'I';
+    const bool is_alone = session.transaction.status() == 'I';
     if (is_alone) {
         withdraw_ddl(session);
         (void)effects.catalog.take_dependency();
     }
     if (!session.work().now.is_sole_pin_cause ||
-        (session.pinning().state_kinds() & pinning::long_statement) != 0)
+        (session.pinning.state_kinds() & pinning::long_statement) != 0)
         return;
     link.residue.remove(residue::unknown_state);
     effects.confirm_state();
     if (is_alone) effects.end_transaction();
-    if (session.lease().shares_connections())
-        session.pinning().unpin();
+    if (session.lease.shares_connections())
+        session.pinning.unpin();
     else
-        session.pinning().withdraw_suspicion();
+        session.pinning.withdraw_suspicion();
 }
 
-void publish_ddl(pinning_access session, bool has_ended, char status)
+void publish_ddl(session_state& session, bool has_ended, char status)
 {
-    auto& effects = session.effects();
-    session.lease().prefer_last_connections();
-    auto& catalog = session.client().catalog();
+    auto& effects = session.effects;
+    session.lease.prefer_last_connections();
+    auto& catalog = session.client.catalog();
     // Statements that the transaction prepares from now on may have another result type.
     if (!has_ended) {
-        if (session.record().tracker.unit_changes_schema()) ++catalog.generation;
+        if (session.record.tracker.unit_changes_schema()) ++catalog.generation;
         return;
     }
     effects.ddl_series.note_ddl();
     session.cluster().require_replay();
     catalog.changed(effects.catalog.scope(), effects.catalog.changed_names());
     if (catalog.take_concurrent_writes(effects.catalog.changed_names()))
-        session.cluster().invalidate_results(session.client().database());
+        session.cluster().invalidate_results(session.client.database());
     if (effects.catalog.scope() == routing::ddl_scope::cluster)
         session.cluster().generations.reread_roles();
     if (effects.catalog.scope() >= routing::ddl_scope::database)
         session.cluster().links.doubt_defaults();
     if (effects.catalog.take_new_defaults()) session.cluster().links.forget_welcomes();
     // After AND CHAIN, the request's DDL may be in the new transaction.
-    if (status == 'I' || session.record().tracker.unit_is_single()) effects.catalog.forget_ddl();
+    if (status == 'I' || session.record.tracker.unit_is_single()) effects.catalog.forget_ddl();
 }
 
 bool has_unknown_state(const lease& lease, const pending_effects& effects)
@@ -482,7 +480,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     return found;
 }
 
-void pin_for_unparsed_text(pinning_access session, server_link& link,
+void pin_for_unparsed_text(session_state& session, server_link& link,
                            const routing::statement_facts& facts)
 {
     if (facts.kind != statement_kind::unparsed || !facts.keeps_custom_setting) return;
@@ -491,7 +489,7 @@ void pin_for_unparsed_text(pinning_access session, server_link& link,
     note_verdict(session, link, found);
 }
 
-void pin_for_completed(pinning_access session, const server_link& link,
+void pin_for_completed(session_state& session, const server_link& link,
                        const routing::statement_facts& facts, bool has_taken_effect)
 {
     struct cause {
@@ -512,12 +510,12 @@ void pin_for_completed(pinning_access session, const server_link& link,
     const bool is_permanent = facts.kind == statement_kind::load;
     const auto until = is_permanent ? pin_end::discard
                        : facts.effects_unknown
-                           ? unpin_condition_for_unknown_function(session.client())
+                           ? unpin_condition_for_unknown_function(session.client)
                            : pin_end::audit;
     bool is_first = true;
     for (const auto& each : causes) {
         if (!each.applies) continue;
-        if (std::exchange(is_first, false)) session.pinning().note_state(each.why, link.node());
+        if (std::exchange(is_first, false)) session.pinning.note_state(each.why, link.node());
         pin(session, each.why, until, each.state_kinds);
     }
 }

@@ -13,16 +13,16 @@ using routing::verdict;
 
 namespace {
 
-catalog_service::asker requester_of(analysis_access session)
+catalog_service::asker requester_of(session_state& session)
 {
     // A search_path that user code has set is gone with the connection that had it.
-    if (session.effects().may_have_unknown_state() &&
-        !has_unknown_primary_state(session.lease(), session.effects())) [[unlikely]]
-        session.record().settings.observe_namespace({});
-    return {.pool = session.client().pool,
-            .settings = session.record().settings,
-            .catalog = session.client().catalog(),
-            .may_connect = !session.lease().is_exclusive,
+    if (session.effects.may_have_unknown_state() &&
+        !has_unknown_primary_state(session.lease, session.effects)) [[unlikely]]
+        session.record.settings.observe_namespace({});
+    return {.pool = session.client.pool,
+            .settings = session.record.settings,
+            .catalog = session.client.catalog(),
+            .may_connect = !session.lease.is_exclusive,
             .begun = session.work().way.catalog_revision};
 }
 
@@ -81,47 +81,46 @@ bool benefits_from_catalog(const cluster_context& cluster, const routing::query_
 
 /// Returns true if the server refuses any write by this query. Before PostgreSQL 16, a function can
 /// end READ ONLY with RESET; COPY of a table is trusted not to.
-bool is_enforced_read_only(analysis_access session, const routing::query_facts& text)
+bool is_enforced_read_only(session_state& session, const routing::query_facts& text)
 {
     constexpr int first_without_reset = 16;
-    if (!session.record().tracker.is_read_only() || text.is_multi()) return false;
+    if (!session.record.tracker.is_read_only() || text.is_multi()) return false;
     if (text.first().copies_table) return true;
-    const auto* const link = session.lease().main_connection();
+    const auto* const link = session.lease.main_connection();
     return text.first().kind == statement_kind::select && link &&
            link->major_version >= first_without_reset;
 }
 
 /// Returns true for a read-only transaction on the primary that keeps using new names, as pg_dump
 /// does. One state check at its end is cheaper than a lookup for each table.
-bool resembles_dump(analysis_access session, const routing::query_facts& text)
+bool resembles_dump(session_state& session, const routing::query_facts& text)
 {
     constexpr unsigned many_lookups = 5;
-    return session.work().lookup_count >= many_lookups && session.transaction().status() == 'T' &&
+    return session.work().lookup_count >= many_lookups && session.transaction.status() == 'T' &&
            is_enforced_read_only(session, text) &&
-           !session.record().tracker.traits().transaction_shareable;
+           !session.record.tracker.traits().transaction_shareable;
 }
 
-verdict possible_effects_at_depth(analysis_access session, const routing::query_facts_ptr& text,
+verdict possible_effects_at_depth(session_state& session, const routing::query_facts_ptr& text,
                                   bool is_on_primary, int depth)
 {
     constexpr int depth_max = 10;  // limits nested EXECUTE
     if (!text || depth > depth_max) return {};
     const bool has_names = benefits_from_catalog(session.cluster(), *text);
-    const bool requests_facts =
-        has_names && needs_effect_analysis(session.client(), session.lease());
+    const bool requests_facts = has_names && needs_effect_analysis(session.client, session.lease);
     const routing::catalog_facts* catalog = nullptr;
     const bool facts_apply =
-        has_names && do_facts_apply(session.record(), session.effects(), *text, is_on_primary);
+        has_names && do_facts_apply(session.record, session.effects, *text, is_on_primary);
     if (has_names)
         catalog = requests_facts && facts_apply && !resembles_dump(session, *text)
                       ? find_or_request_facts(session, text)
                       : facts_of(session, text);
     if (!facts_apply ||
-        (catalog && routing::overlap(catalog->names, session.effects().catalog.changed_names())))
+        (catalog && routing::overlap(catalog->names, session.effects.catalog.changed_names())))
         catalog = nullptr;
     std::unique_ptr<routing::catalog_facts> own_facts;
-    if (catalog && is_on_primary && session.effects().may_have_temporary()) {
-        own_facts = with_temporary(session.record().temporary, *catalog);
+    if (catalog && is_on_primary && session.effects.may_have_temporary()) {
+        own_facts = with_temporary(session.record.temporary, *catalog);
         catalog = own_facts.get();
     }
     routing::verdict_by_name by_name;
@@ -134,7 +133,7 @@ verdict possible_effects_at_depth(analysis_access session, const routing::query_
                 if (!opened) return verdict::harmless();
                 named = opened->statement;
             } else {
-                named = statement_named(session.record(), session.work(), name);
+                named = statement_named(session.record, session.work(), name);
             }
             if (!named) return {.doubt = routing::doubt::unresolved_name};
             const auto content = named->facts ? routing::content_of(named->facts) : nullptr;
@@ -155,25 +154,24 @@ verdict possible_effects_at_depth(analysis_access session, const routing::query_
 
 }  // namespace
 
-const routing::catalog_facts* facts_of(analysis_access session,
-                                       const routing::query_facts_ptr& text)
+const routing::catalog_facts* facts_of(session_state& session, const routing::query_facts_ptr& text)
 {
     return session.cluster().catalog().facts_for(requester_of(session), text);
 }
 
-const routing::catalog_facts* applicable_facts_of(analysis_access session,
+const routing::catalog_facts* applicable_facts_of(session_state& session,
                                                   const routing::query_facts_ptr& text)
 {
-    if (!do_facts_apply(session.record(), session.effects(), *text, true)) return nullptr;
+    if (!do_facts_apply(session.record, session.effects, *text, true)) return nullptr;
     return facts_of(session, text);
 }
 
-const routing::catalog_facts* find_or_request_facts(analysis_access session,
+const routing::catalog_facts* find_or_request_facts(session_state& session,
                                                     const routing::query_facts_ptr& text)
 {
     const auto* const known = facts_of(session, text);
     if (!known)
-        (void)session.cluster().catalog().ask(requester_of(session), text, session.client().id);
+        (void)session.cluster().catalog().ask(requester_of(session), text, session.client.id);
     return known;
 }
 
@@ -192,32 +190,31 @@ bool needs_effect_analysis(const client& client, const lease& lease)
     return relies;
 }
 
-bool lacks_facts(analysis_access session, const routing::query_facts_ptr& text)
+bool lacks_facts(session_state& session, const routing::query_facts_ptr& text)
 {
     // The lookup might take and reset the connection that has the value for currval().
-    const bool reads_sequences =
-        text->first().tells_numbers && session.lease().shares_connections();
+    const bool reads_sequences = text->first().tells_numbers && session.lease.shares_connections();
     // Only a transaction whose reads are proven to be plain can move to another server.
     const bool may_move =
-        session.transaction().status() == 'T' && text->first().kind == statement_kind::select &&
+        session.transaction.status() == 'T' && text->first().kind == statement_kind::select &&
         session.work().reads.has_only_read() && session.cluster().view->nodes.size() > 1;
-    return (needs_effect_analysis(session.client(), session.lease()) || may_move) &&
+    return (needs_effect_analysis(session.client, session.lease) || may_move) &&
            benefits_from_catalog(session.cluster(), *text) && !reads_sequences &&
-           session.transaction().status() != 'E' && !session.lease().is_exclusive &&
-           do_facts_apply(session.record(), session.effects(), *text, true) &&
+           session.transaction.status() != 'E' && !session.lease.is_exclusive &&
+           do_facts_apply(session.record, session.effects, *text, true) &&
            !facts_of(session, text) && !resembles_dump(session, *text);
 }
 
-runtime::task<bool> wait_for_facts(cache_access session, routing::query_facts_ptr text,
+runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_ptr text,
                                    clock::time_point until)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto& home = session.home();
     const auto left = until - home.loop.now();
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_effect_analysis(
         client,
-        session.lease());  // first, since it can invalidate a lookup in progress
+        session.lease);  // first, since it can invalidate a lookup in progress
     if (!session.cluster().catalog().ask(requester_of(session), text, client.id)) co_return false;
     if (!co_await client.wait_for_event(event_catalog, left)) co_return false;
     // A change found by the request's own lookup does not count as concurrent DDL.
@@ -228,7 +225,7 @@ runtime::task<bool> wait_for_facts(cache_access session, routing::query_facts_pt
     co_return true;
 }
 
-verdict possible_effects(analysis_access session, const routing::query_facts_ptr& text,
+verdict possible_effects(session_state& session, const routing::query_facts_ptr& text,
                          bool is_on_primary)
 {
     auto found = possible_effects_at_depth(session, text, is_on_primary, 0);
@@ -239,14 +236,14 @@ verdict possible_effects(analysis_access session, const routing::query_facts_ptr
     return found;
 }
 
-bool request_catalog_check(analysis_access session)
+bool request_catalog_check(session_state& session)
 {
-    return session.cluster().catalog().ask(requester_of(session), nullptr, session.client().id);
+    return session.cluster().catalog().ask(requester_of(session), nullptr, session.client.id);
 }
 
-void note_namespace(analysis_access session, const routing::effect_check& check)
+void note_namespace(session_state& session, const routing::effect_check& check)
 {
-    auto& settings = session.record().settings;
+    auto& settings = session.record.settings;
     settings.observe_namespace({});
     if (session.cluster().catalog().has_signature(requester_of(session), check.signature)) return;
     std::vector<std::string> statements;
@@ -256,7 +253,7 @@ void note_namespace(analysis_access session, const routing::effect_check& check)
     settings.observe_namespace(std::move(statements));
 }
 
-bool is_catalog_confirmed(analysis_access session)
+bool is_catalog_confirmed(session_state& session)
 {
     return session.cluster().catalog().is_confirmed(requester_of(session));
 }

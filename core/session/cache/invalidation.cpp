@@ -69,13 +69,13 @@ std::uint32_t shared_version_in(const shared_results::lookup_result& fetched)
 
 /// Refreshes the catalog facts of these statements after DDL through another pgtorii. Returns false
 /// if such DDL is still in progress.
-task<bool> refresh_facts(cache_access session, const std::vector<routing::query_facts_ptr>& texts)
+task<bool> refresh_facts(session_state& session, const std::vector<routing::query_facts_ptr>& texts)
 {
     if (!session.work().way.has_checked_memcached) {
         const auto fetched = co_await look_up_in_memcached(session, {}, hashed_name({}));
         if (fetched.what == shared_results::lookup_result::kind::being_written) co_return false;
     }
-    const auto until = session.home().loop.now() + session.client().settings->catalog_wait_timeout;
+    const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
     for (const auto& each : texts) {
         while (each && lacks_facts(session, each)) {
             if (!co_await wait_for_facts(session, each, until)) break;
@@ -85,11 +85,11 @@ task<bool> refresh_facts(cache_access session, const std::vector<routing::query_
 }
 
 /// Returns the combined effects of a request, as far as other instances need to know them.
-task<routing::verdict> effects_of_request(cache_access session, const unit& request)
+task<routing::verdict> effects_of_request(session_state& session, const unit& request)
 {
     if (!request.is_whole) co_return routing::verdict{};
     // Nothing runs yet. Writes in the rest of the request are announced in memcached later.
-    if (!session.transaction().is_in_request() && only_describes(session.work().items))
+    if (!session.transaction.is_in_request() && only_describes(session.work().items))
         co_return routing::verdict::harmless();
     // DDL in the rest of the request is announced in memcached after it has run: see end_writes().
     if (!request.has_end || request.type == unit::kind::function_call) co_return routing::verdict{};
@@ -109,7 +109,7 @@ task<routing::verdict> effects_of_request(cache_access session, const unit& requ
             routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
         // An earlier statement of the request may have ended the read-only transaction.
-        const bool may_have_ended = session.record().tracker.is_read_only() && has_other_kind;
+        const bool may_have_ended = session.record.tracker.is_read_only() && has_other_kind;
         if (may_have_ended && each && routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
         all.add(possible_effects(session, each));
@@ -150,34 +150,33 @@ void check_concurrent_ddl(const client& client, std::uint32_t version, shared_re
 
 }  // namespace
 
-void note_written(cache_access session, const routing::verdict& verdict)
+void note_written(session_state& session, const routing::verdict& verdict)
 {
-    add_writes(session.client(), session.work().written, verdict);
+    add_writes(session.client, session.work().written, verdict);
     auto* const cache = session.cluster().cache;
     if (!cache) return;
-    for_each_written(session.client(), verdict,
+    for_each_written(session.client, verdict,
                      [&](std::string_view database, std::string_view table) {
-                         writes_of(session.caching()).add(cache->tables.of(database, table));
+                         writes_of(session.caching).add(cache->tables.of(database, table));
                      });
     const bool is_ddl = verdict.ddl != routing::ddl_scope::none;
-    if (is_ddl)
-        writes_of(session.caching()).suspend(cache->tables.of(session.client().database(), {}));
+    if (is_ddl) writes_of(session.caching).suspend(cache->tables.of(session.client.database(), {}));
     if (is_ddl || verdict.writes == extent::cluster)
-        session.effects().shared_cache.note_cluster_write();
+        session.effects.shared_cache.note_cluster_write();
     // Outside a transaction block every statement commits, even one that the configuration declares
     // a read.
-    const auto& tracker = session.record().tracker;
-    if (session.caching().writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
-        session.caching().writes->begin();
+    const auto& tracker = session.record.tracker;
+    if (session.caching.writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
+        session.caching.writes->begin();
 }
 
-task<> note_catalog_written(cache_access session)
+task<> note_catalog_written(session_state& session)
 {
     auto* const cache = session.cluster().cache;
     if (!cache || !cache->shared) co_return;
     const routing::verdict everything{.writes = extent::cluster};
     note_written(session, everything);
-    co_await announce(session.client(), session.caching(), everything);
+    co_await announce(session.client, session.caching, everything);
 }
 
 void end_writes(const client& client, pending_effects& effects, cache_state& caching)
@@ -192,53 +191,53 @@ void end_writes(const client& client, pending_effects& effects, cache_state& cac
     caching.writes->end(client.cluster().causal.request());
 }
 
-void track_unfinished_writes(cache_access session, const server_link& link)
+void track_unfinished_writes(session_state& session, const server_link& link)
 {
     const bool is_writer =
-        session.lease().is_exclusive || link.node() == session.transaction().writing_node();
-    if (is_writer && session.effects().catalog.may_have_changed()) {
-        session.cluster().note_possible_ddl(session.client().catalog());
+        session.lease.is_exclusive || link.node() == session.transaction.writing_node();
+    if (is_writer && session.effects.catalog.may_have_changed()) {
+        session.cluster().note_possible_ddl(session.client.catalog());
         // The catalog cache may not learn of the commit, so no result may outlive it.
-        if (auto& writes = session.caching().writes)
-            writes->add(session.cluster().cache->tables.of(session.client().database(), {}));
+        if (auto& writes = session.caching.writes)
+            writes->add(session.cluster().cache->tables.of(session.client.database(), {}));
     }
     if (!is_writer) return;
-    auto& cached = session.caching().writes;
+    auto& cached = session.caching.writes;
     const bool affects_cache = cached && cached->may_be_committed();
-    const auto& tracker = session.record().tracker;
+    const auto& tracker = session.record.tracker;
     const bool affects_reads =
-        session.client().settings->causal_reads != config::causality::off &&
+        session.client.settings->causal_reads != config::causality::off &&
         !session.work().written.is_empty() &&
         (tracker.unit_may_commit() || !tracker.unit_is_open() || has_queued(session.work()));
     if (affects_cache || affects_reads)
         session.cluster().unfinished().keep(affects_cache ? std::move(cached) : nullptr, link);
 }
 
-task<> announce_writes(cache_access session, const unit& request, bool is_for_primary)
+task<> announce_writes(session_state& session, const unit& request, bool is_for_primary)
 {
     const auto found = co_await effects_of_request(session, request);
     // If a standby rejects a supposed read as a write, the retry on the primary announces it.
     const bool only_lacks_facts =
         found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
     if (is_for_primary || !only_lacks_facts)
-        co_await announce(session.client(), session.caching(), found);
+        co_await announce(session.client, session.caching, found);
 }
 
 task<shared_results::lookup_result>
-look_up_in_memcached(cache_access session, std::vector<std::string> tables, std::string item)
+look_up_in_memcached(session_state& session, std::vector<std::string> tables, std::string item)
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
     runtime::awaited_value<shared_results::lookup_result> fetched{
-        session.home().loop, session.client().events, event_memcached};
+        session.home().loop, session.client.events, event_memcached};
     session.cluster().cache->shared->lookup(std::move(tables), std::move(item), fetched.deliver());
-    co_await session.client().wait_until([&] { return fetched.is_there(); },
-                                         {.ends_at = interruption::none});
+    co_await session.client.wait_until([&] { return fetched.is_there(); },
+                                       {.ends_at = interruption::none});
     auto found = fetched.take();
     if (found.what != shared_results::lookup_result::kind::known) co_return found;
-    session.client().catalog().note_shared_version(found.versions.front());
+    session.client.catalog().note_shared_version(found.versions.front());
     session.work().way.has_checked_memcached = true;
-    session.effects().shared_cache.note_version(shared_version_in(found),
-                                                session.transaction().status() == 'I');
+    session.effects.shared_cache.note_version(shared_version_in(found),
+                                              session.transaction.status() == 'I');
     co_return found;
 }
 

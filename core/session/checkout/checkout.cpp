@@ -21,9 +21,9 @@ using runtime::task;
 namespace {
 
 /// Reports to the client that the connection was lost before any of the request was sent.
-void report_lost_connection(failure_access session, server_link& link)
+void report_lost_connection(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const int node = link.node();
     const protocol::pg_error lost{.sqlstate = "08006",
                                   .message = fmt::format("connection to server {} was lost", node)};
@@ -32,65 +32,64 @@ void report_lost_connection(failure_access session, server_link& link)
         client.is_ending = true;
         return;
     }
-    const bool has_transaction = session.transaction().status() != 'I';
+    const bool has_transaction = session.transaction.status() != 'I';
     client.refuse(has_transaction ? rolled_back_error(node) : lost);
-    drop_connection(client, session.lease(), session.work(), link);
+    drop_connection(client, session.lease, session.work(), link);
     if (has_transaction) lose_transaction(session);
 }
 
 }  // namespace
 
-task<request_outcome> hold_request(connection_access session, unit& request)
+task<request_outcome> hold_request(session_state& session, unit& request)
 {
-    if (session.transaction().status() == 'I' && session.lease().is_blocked_by_pause()) {
-        co_await session.lease().wait_for_resume();
-        if (session.client().wants_cancel) (void)analyze_and_route(session, request);
+    if (session.transaction.status() == 'I' && session.lease.is_blocked_by_pause()) {
+        co_await session.lease.wait_for_resume();
+        if (session.client.wants_cancel) (void)analyze_and_route(session, request);
         const auto outcome = co_await fail_if_canceled(session, request);
         if (outcome != request_outcome::pending) co_return outcome;
     }
-    if (session.transaction().is_displaced() && !co_await move_before_request(session, request))
+    if (session.transaction.is_displaced() && !co_await move_before_request(session, request))
         co_return unless_session_ended(session, request_outcome::refused);
-    if (session.transaction().is_lost()) {
+    if (session.transaction.is_lost()) {
         if (co_await replace_lost_transaction(session, request)) co_return request_outcome::pending;
-    } else if (!session.transaction().has_unreported_loss() ||
+    } else if (!session.transaction.has_unreported_loss() ||
                !refuse_work_after_commit(session, request)) {
         co_return request_outcome::pending;
     }
     co_return unless_session_ended(session, request_outcome::refused);
 }
 
-server_link* check_out_at_once(connection_access session, const unit& request,
-                               const unit_route& route)
+server_link* check_out_at_once(session_state& session, const unit& request, const unit_route& route)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     if (lease.shares_connections() && !lease.has_pool_slot_for(route.node))
         (void)lease.take_idle(lease.budget_of(route.node));
     auto* link = route.node >= 0 ? lease.connection_to(route.node) : nullptr;
     if (!link) return nullptr;
     link = ready_connection(session, route.node, may_reset_inline(session, request, *link));
     if (!link || must_check_result_type(session, request, *link)) return nullptr;
-    return is_route_outdated(session.client(), session.transaction(), lease, route, *link) ? nullptr
-                                                                                           : link;
+    return is_route_outdated(session.client, session.transaction, lease, route, *link) ? nullptr
+                                                                                       : link;
 }
 
-server_link* check_out_after_queue(connection_access session, const unit& request,
+server_link* check_out_after_queue(session_state& session, const unit& request,
                                    const unit_route& route)
 {
     session.work().way.plain_read = nullptr;  // node states may have changed during the wait
-    if (session.client().is_over() || session.client().wants_cancel) return nullptr;
+    if (session.client.is_over() || session.client.wants_cancel) return nullptr;
     return check_out_at_once(session, request, route);
 }
 
-task<server_link*> check_out(connection_access session, const unit& request, unit_route& route)
+task<server_link*> check_out(session_state& session, const unit& request, unit_route& route)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     session.work().way.sends_deferred_begin = false;  // replayed state must follow the BEGIN
     for (bool has_lost_connection = false;;) {
         auto* const link = co_await check_out_connection(session, route, &request);
         if (!link || client.is_over()) co_return nullptr;
         // A cancel request that arrived during the wait would reach the server before the
         // statement, so cancel the statement here.
-        if (client.wants_cancel && session.transaction().status() == 'I') {
+        if (client.wants_cancel && session.transaction.status() == 'I') {
             client.refuse({});
             co_return nullptr;
         }
@@ -105,10 +104,10 @@ task<server_link*> check_out(connection_access session, const unit& request, uni
             }
             drop_at_checkout(session, *link);
             // Give the health check time to detect the failure.
-            (void)co_await is_gone(client, session.lease(), route.node);
+            (void)co_await is_gone(client, session.lease, route.node);
             continue;
         }
-        if (!is_route_outdated(client, session.transaction(), session.lease(), route, *link))
+        if (!is_route_outdated(client, session.transaction, session.lease, route, *link))
             co_return link;
         route.node = -1;
     }

@@ -2,7 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/request_result.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 // The fifth stage: gets a server connection that has the session's state.
 
@@ -15,17 +15,17 @@ inline bool must_hold(const transaction& transaction, const lease& lease)
            transaction.is_displaced() || transaction.has_unreported_loss();
 }
 /// Waits for RESUME, and moves or replaces a lost transaction. Runs before the request is routed.
-runtime::task<request_outcome> hold_request(connection_access session, unit& request);
+runtime::task<request_outcome> hold_request(session_state& session, unit& request);
 
 /// Returns a connection that needs no wait, as for almost every request, or null.
-server_link* check_out_at_once(connection_access session, const unit& request,
+server_link* check_out_at_once(session_state& session, const unit& request,
                                const unit_route& route);
 /// Returns the ready connection that usually comes with an awaited pool slot, or null.
-server_link* check_out_after_queue(connection_access session, const unit& request,
+server_link* check_out_after_queue(session_state& session, const unit& request,
                                    const unit_route& route);
 /// Waits for a pool slot and a server, and replays the session's state. May change `route`.
 /// Returns null if the client is gone or has received an error.
-runtime::task<server_link*> check_out(connection_access session, const unit& request,
+runtime::task<server_link*> check_out(session_state& session, const unit& request,
                                       unit_route& route);
 
 }  // namespace pgtorii::core

@@ -15,18 +15,18 @@ using runtime::task;
 namespace {
 
 /// Replays the session's state, and a transaction that has run only settings, on a new connection.
-task<bool> repeat_transaction(replay_access session, server_link& link)
+task<bool> repeat_transaction(session_state& session, server_link& link)
 {
-    auto& record = session.record();
+    auto& record = session.record;
     bool can_continue = co_await replay_settings(session, link);
-    if (can_continue && lacks_primary_run(session.client(), session.lease(), link))
+    if (can_continue && lacks_primary_run(session.client, session.lease, link))
         can_continue = co_await query_primary_run(session, link);
-    if (can_continue && lacks_application_name(session.client(), link) &&
-        !co_await run_internal(session, link, application_name_sql(session.client())))
+    if (can_continue && lacks_application_name(session.client, link) &&
+        !co_await run_internal(session, link, application_name_sql(session.client)))
         co_return false;
     if (can_continue) co_await define_custom_settings(session, link);
     if (!can_continue) co_return false;
-    if (session.transaction().status() != 'E') co_return co_await replay_transaction(session, link);
+    if (session.transaction.status() != 'E') co_return co_await replay_transaction(session, link);
     if (!co_await run_internal(session, link, record.tracker.modes().begin_statement(false)))
         co_return false;
     (void)co_await run_internal(
@@ -37,15 +37,15 @@ task<bool> repeat_transaction(replay_access session, server_link& link)
 
 }  // namespace
 
-task<server_link*> avoid_foreign_settings(connection_access session, server_link& link)
+task<server_link*> avoid_foreign_settings(session_state& session, server_link& link)
 {
-    auto& lease = session.lease();
-    auto& client = session.client();
+    auto& lease = session.lease;
+    auto& client = session.client;
     const int node = link.node();
     // A standby holds no state of a transaction except the portals that were opened there.
     const bool is_replaceable = node != lease.main_node()
                                     ? link.status == 'I' || !needs_portal_on(session.work(), node)
-                                    : link.status == 'I' && session.transaction().status() == 'I' &&
+                                    : link.status == 'I' && session.transaction.status() == 'I' &&
                                           !must_keep_connection(session, link);
     if (is_replaceable) {
         lease.log_foreign_settings();
@@ -53,12 +53,12 @@ task<server_link*> avoid_foreign_settings(connection_access session, server_link
         co_return nullptr;
     }
     if (!has_run_only_settings(session, link)) {
-        session.record().custom_names.add_all(link.custom_names);
+        session.record.custom_names.add_all(link.custom_names);
         co_return &link;
     }
     lease.log_foreign_settings();
     drop_at_checkout(session, link);
-    session.transaction().change_connection();
+    session.transaction.change_connection();
     const auto outcome = co_await lease.obtain(node, false, false);
     auto* const other = lease.connection_to(node);
     const bool is_open = outcome.what == opening::outcome::ready && other;

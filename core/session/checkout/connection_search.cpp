@@ -30,11 +30,11 @@ using runtime::task;
 namespace {
 
 /// Waits for a primary, or for any standby if `is_read`. Returns false if there is none by `until`.
-task<bool> wait_for_server(routing_access session, clock::time_point until, bool is_read)
+task<bool> wait_for_server(session_state& session, clock::time_point until, bool is_read)
 {
     std::function<bool()> stop_condition;
     if (is_read) stop_condition = [&session] { return fallback_standby(session) >= 0; };
-    co_return co_await session.lease().wait_for_primary(until, std::move(stop_condition));
+    co_return co_await session.lease.wait_for_primary(until, std::move(stop_condition));
 }
 
 /// Gets an idle or new connection to `node`. If the primary does not give the session its role,
@@ -76,16 +76,16 @@ task<opening> obtain_connection(client& client, lease& lease, int node, bool mus
 }
 
 /// Closes the idle connections to standbys that have the defaults of the session's former pool.
-void leave_former_pool(connection_access session)
+void leave_former_pool(session_state& session)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     for (std::size_t i = lease.links.size(); i-- > 0;) {
         auto& link = *lease.links[i];
-        if (link.home() != session.client().pool && link.node() != lease.main_node() &&
+        if (link.home() != session.client.pool && link.node() != lease.main_node() &&
             link.status == 'I' && link.ledger.is_idle() &&
             !link.residue.has(residue::unknown_state) &&
-            link.node() != session.pinning().state_node())
-            drop_connection(session.client(), lease, session.work(), link);
+            link.node() != session.pinning.state_node())
+            drop_connection(session.client, lease, session.work(), link);
     }
 }
 
@@ -108,42 +108,41 @@ protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outag
 
 /// Waits for a server and sets the node of `route`. Returns false if there is none; the client has
 /// then received an error.
-task<bool> find_server(connection_access session, unit_route& route,
-                       const connection_search& search)
+task<bool> find_server(session_state& session, unit_route& route, const connection_search& search)
 {
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
     // Try to unpin the session first. A switchover would wait for its pinned connection, while the
     // session waits for the switchover.
-    if (session.lease().listener()) review_listener_pin(session);
+    if (session.lease.listener()) review_listener_pin(session);
     if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
-        session.client().refuse(with_outage(search.last_error, session.cluster().view->outage));
+        session.client.refuse(with_outage(search.last_error, session.cluster().view->outage));
         co_return false;
     }
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
-    route.node = session.lease().main_node();
-    if (session.transaction().is_in_request()) session.transaction().move_request(route.node);
+    route.node = session.lease.main_node();
+    if (session.transaction.is_in_request()) session.transaction.move_request(route.node);
     // The server may have restarted during the wait. Find that out before the request is sent.
-    auto* const held = session.lease().main_connection();
+    auto* const held = session.lease.main_connection();
     if (held && held->ledger.is_idle() && held->transport.is_readable())
         internal_messages{session.home(), *held}.sync().send();
     co_return true;
 }
 
-task<bool> begin_on_next_primary(connection_access session)
+task<bool> begin_on_next_primary(session_state& session)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto until = session.home().loop.now() + client.settings->failover_hold_timeout;
-    while (co_await session.lease().wait_for_primary(until)) {
+    while (co_await session.lease.wait_for_primary(until)) {
         auto* const link = co_await move_to_next_primary(session);
         if (!link) co_return false;
         if (co_await resume_displaced(session, *link)) co_return true;
         // This worker's cluster state may still show the lost server as the primary.
         const int node = link->node();
         const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
-        drop_connection(client, session.lease(), session.work(), *link);
+        drop_connection(client, session.lease, session.work(), *link);
         if (!is_lost || session.home().loop.now() >= until) break;
-        (void)co_await is_gone(client, session.lease(), node);
+        (void)co_await is_gone(client, session.lease, node);
     }
     client.refuse(rolled_back_error(session.work().reads.lost_node));
     lose_transaction(session);
@@ -152,16 +151,15 @@ task<bool> begin_on_next_primary(connection_access session)
 
 /// The transaction lost its connection before this request was sent. Moves it to the next primary,
 /// or else fails it. Returns false if the client is gone or has received an error.
-task<bool> handle_lost_primary(connection_access session, unit_route& route,
-                               connection_search& search)
+task<bool> handle_lost_primary(session_state& session, unit_route& route, connection_search& search)
 {
     const bool is_unsent =
-        !session.transaction().is_in_request() || session.work().retry_buffer.is_retrying();
+        !session.transaction.is_in_request() || session.work().retry_buffer.is_retrying();
     const bool is_unstarted = std::exchange(search.is_unstarted_transaction, false);
     const bool may_move = is_unstarted || (is_unsent && may_move_transaction(session));
     if (!may_move || session.home().loop.now() >= search.until)
         co_return reroute(session, route, {});
-    (void)co_await is_gone(session.client(), session.lease(),
+    (void)co_await is_gone(session.client, session.lease,
                            route.node);  // lets the health check detect the failure
     bool is_moved = false;
     if (is_unstarted) {
@@ -170,7 +168,7 @@ task<bool> handle_lost_primary(connection_access session, unit_route& route,
         displace_transaction(session, route.node);
         is_moved = co_await move_transaction(session);
     }
-    route.node = session.lease().main_node();
+    route.node = session.lease.main_node();
     co_return is_moved;
 }
 
@@ -193,11 +191,11 @@ bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome)
     return false;
 }
 
-task<server_link*> prepare_connection(connection_access session, unit_route& route,
+task<server_link*> prepare_connection(session_state& session, unit_route& route,
                                       const unit* request)
 {
-    auto& lease = session.lease();
-    auto& client = session.client();
+    auto& lease = session.lease;
+    auto& client = session.client;
     session.work().way.plain_read = nullptr;  // node states may change during the waits
     if (!lease.has_pool_slot_for(route.node) &&
         !has_taken_pool_slot(client, co_await take_slot(session, route)))
@@ -220,7 +218,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
         }
         auto* link = lease.connection_to(route.node);
         const bool has_transaction =
-            session.transaction().status() != 'I' && route.node == lease.main_node();
+            session.transaction.status() != 'I' && route.node == lease.main_node();
         if (!link && has_transaction) {
             if (!co_await handle_lost_primary(session, route, search)) co_return nullptr;
             continue;
@@ -232,7 +230,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
             const auto outcome = co_await obtain_connection(
                 client, lease, route.node, search.must_be_unused,
                 !is_final && (only_defines ||
-                              cannot_see_custom_settings(session.transaction(), session.work())));
+                              cannot_see_custom_settings(session.transaction, session.work())));
             link = lease.connection_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty())
@@ -250,7 +248,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
         }
         if (exposes_foreign_settings(session, *link, only_defines) ||
             (is_final && !client.settings->allow_empty_custom_settings &&
-             !link->custom_names.is_subset_of(session.record().custom_names))) {
+             !link->custom_names.is_subset_of(session.record.custom_names))) {
             link = co_await avoid_foreign_settings(session, *link);
             if (!link) continue;
         }
@@ -260,7 +258,7 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
             !must_check_result_type(session, *request, *link))
             co_return link;
         const bool is_unstarted =
-            is_unstarted_transaction(session.record(), session.transaction(), lease);
+            is_unstarted_transaction(session.record, session.transaction, lease);
         const auto state = co_await replay_state(session, *link);
         if (state == connection_readiness::lost && has_transaction &&
             !has_unmovable_state(session)) {
@@ -291,29 +289,28 @@ task<server_link*> prepare_connection(connection_access session, unit_route& rou
     co_return nullptr;
 }
 
-task<server_link*> check_out_connection(connection_access session, unit_route& route,
+task<server_link*> check_out_connection(session_state& session, unit_route& route,
                                         const unit* request)
 {
     for (;;) {
         auto* link = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
         if (!link) link = co_await prepare_connection(session, route, request);
-        if (!link || session.client().is_over() ||
-            !is_route_outdated(session.client(), session.transaction(), session.lease(), route,
-                               *link))
+        if (!link || session.client.is_over() ||
+            !is_route_outdated(session.client, session.transaction, session.lease, route, *link))
             co_return link;
         route.node = -1;
     }
 }
 
-task<server_link*> move_to_next_primary(connection_access session)
+task<server_link*> move_to_next_primary(session_state& session)
 {
-    auto& transaction = session.transaction();
+    auto& transaction = session.transaction;
     transaction.begin_move();
-    session.record().tracker.suspend_transaction();
+    session.record.tracker.suspend_transaction();
     auto route = resolve(session, {routing::target::primary, routing::reason::statement_kind});
     auto* const link = co_await check_out_connection(session, route);
-    session.record().tracker.resume_transaction();
-    if (!link || session.client().is_over()) {
+    session.record.tracker.resume_transaction();
+    if (!link || session.client.is_over()) {
         lose_transaction(session);
         co_return nullptr;
     }
@@ -322,7 +319,7 @@ task<server_link*> move_to_next_primary(connection_access session)
         auto error =
             rolled_back_error(reads.lost_node >= 0 ? reads.lost_node : session.work().now.node());
         error.detail += " It may have read commits that the new primary lacks.";
-        session.client().refuse(error);
+        session.client.refuse(error);
         lose_transaction(session);
         co_return nullptr;
     }
@@ -331,16 +328,16 @@ task<server_link*> move_to_next_primary(connection_access session)
     co_return link;
 }
 
-task<bool> move_transaction(connection_access session)
+task<bool> move_transaction(session_state& session)
 {
     auto& work = session.work();
-    auto& transaction = session.transaction();
+    auto& transaction = session.transaction;
     // The request's prepared statements must be replayed later, under the settings of the
     // transaction.
     auto needed = std::exchange(work.needed_statements, {});
     const bool is_moved = co_await begin_on_next_primary(session);
     work.needed_statements = std::move(needed);
-    session.client().send_refusal();
+    session.client.send_refusal();
     if (!is_moved && transaction_end_of_request(work)) transaction.end_lost();
     co_return is_moved;
 }

@@ -76,12 +76,12 @@ bool may_keep_snapshot(const session_record& record, const server_link& link)
 /// Returns true if set_config() would pin the transaction to a connection that has custom settings
 /// of other sessions. A computed call pins it, and so does any call that the catalog cannot prove
 /// to be the built-in function, or whose query takes the snapshot of the transaction.
-bool would_pin_to_foreign_settings(inspection_access session, const server_link& link)
+bool would_pin_to_foreign_settings(const session_state& session, const server_link& link)
 {
     const auto& work = session.work();
-    const bool has_begun = is_in_transaction(session.transaction(), work);
-    const bool lacks_catalog = has_begun && !session.client().catalog().is_relied_on();
-    bool keeps_snapshot = may_keep_snapshot(session.record(), link);
+    const bool has_begun = is_in_transaction(session.transaction, work);
+    const bool lacks_catalog = has_begun && !session.client.catalog().is_relied_on();
+    bool keeps_snapshot = may_keep_snapshot(session.record, link);
     bool has_query = false;
     const auto add_snapshot = [&](const routing::query_facts_ptr& text) {
         if (!text) return;
@@ -90,8 +90,8 @@ bool would_pin_to_foreign_settings(inspection_access session, const server_link&
             has_query |= each.kind == routing::statement_kind::select;
         }
     };
-    const auto identity = session.client().identity();
-    auto names = session.record().custom_names;
+    const auto identity = session.client.identity();
+    auto names = session.record.custom_names;
     bool pins = false;
     const auto add = [&](const routing::query_facts_ptr& text) {
         if (!text) return;
@@ -113,19 +113,19 @@ bool would_pin_to_foreign_settings(inspection_access session, const server_link&
     return pins && !link.custom_names.is_subset_of(names);
 }
 
-void add_defined(replay_access session, server_link& link, std::string_view name)
+void add_defined(session_state& session, server_link& link, std::string_view name)
 {
-    session.record().custom_names.add(name, session.client().identity());
-    link.custom_names.add(name, session.client().identity());
+    session.record.custom_names.add(name, session.client.identity());
+    link.custom_names.add(name, session.client.identity());
 }
 
-task<> confirm_names_on(replay_access session, server_link& link)
+task<> confirm_names_on(session_state& session, server_link& link)
 {
     const auto candidates = std::exchange(link.unconfirmed_names, {});
     if (candidates.is_subset_of(link.custom_names) &&
-        candidates.is_subset_of(session.record().custom_names))
+        candidates.is_subset_of(session.record.custom_names))
         co_return;
-    session.record().custom_names.add_unknown(candidates);
+    session.record.custom_names.add_unknown(candidates);
     link.custom_names.add_unknown(candidates);
     const auto names = candidates.known();
     if (names.empty()) co_return;
@@ -171,12 +171,12 @@ bool cannot_see_custom_settings(const transaction& transaction, const unit_at_wo
     });
 }
 
-bool has_run_only_settings(inspection_access session, const server_link& link)
+bool has_run_only_settings(const session_state& session, const server_link& link)
 {
-    const auto& record = session.record();
-    return session.transaction().status() != 'I' && link.node() == session.lease().main_node() &&
+    const auto& record = session.record;
+    return session.transaction.status() != 'I' && link.node() == session.lease.main_node() &&
            link.node() == session.cluster().view->primary && !must_keep_connection(session, link) &&
-           record.settings.is_certain() && !session.transaction().may_have_written() &&
+           record.settings.is_certain() && !session.transaction.may_have_written() &&
            !uses_earlier_portal(session.work()) && !record.settings.has_savepoint() &&
            !record.tracker.modes().has_snapshot;
 }
@@ -186,7 +186,7 @@ bool needs_portal_on(const unit_at_work& work, int node)
     return work.portals.has_named_on(node) || uses_earlier_portal(work);
 }
 
-bool only_defines_custom_settings(analysis_access session)
+bool only_defines_custom_settings(session_state& session)
 {
     const auto& work = session.work();
     if (!work.facts || work.facts->is_multi()) return false;
@@ -201,33 +201,32 @@ bool only_defines_custom_settings(analysis_access session)
            !known->code_may_read_setting;
 }
 
-bool exposes_foreign_settings(inspection_access session, const server_link& link, bool only_defines)
+bool exposes_foreign_settings(const session_state& session, const server_link& link,
+                              bool only_defines)
 {
-    if (session.lease().is_exclusive || link.ledger.awaits_sync() ||
-        session.client().settings->allow_empty_custom_settings ||
-        link.custom_names.is_subset_of(session.record().custom_names)) {
+    if (session.lease.is_exclusive || link.ledger.awaits_sync() ||
+        session.client.settings->allow_empty_custom_settings ||
+        link.custom_names.is_subset_of(session.record.custom_names)) {
         return false;
     }
     // A request in a failed transaction may end it and continue, or pin the session to its
     // connection.
-    if (session.transaction().status() == 'E' && !has_run_only_settings(session, link))
-        return false;
-    return !(only_defines || cannot_see_custom_settings(session.transaction(), session.work())) ||
+    if (session.transaction.status() == 'E' && !has_run_only_settings(session, link)) return false;
+    return !(only_defines || cannot_see_custom_settings(session.transaction, session.work())) ||
            would_pin_to_foreign_settings(session, link);
 }
 
-task<> define_custom_settings(replay_access session, server_link& link)
+task<> define_custom_settings(session_state& session, server_link& link)
 {
-    const auto sql = link.custom_names.statement_for(session.record().custom_names);
+    const auto sql = link.custom_names.statement_for(session.record.custom_names);
     if (sql.empty() || link.status != 'I') co_return;
     (void)co_await run_internal(session, link, sql);
-    link.custom_names.add_known(session.record().custom_names);
+    link.custom_names.add_known(session.record.custom_names);
 }
 
-task<custom_settings::known_ptr> query_custom_settings(internal_query_access session,
-                                                       server_link& link)
+task<custom_settings::known_ptr> query_custom_settings(session_state& session, server_link& link)
 {
-    auto& settings = session.client().catalog().settings;
+    auto& settings = session.client.catalog().settings;
     const auto began = clock::now();
     if (auto known = settings.find(began)) co_return known;
     const auto result = co_await run_internal(session, link, routing::queries::setting_sources,
@@ -241,16 +240,16 @@ bool may_have_unlisted_settings(const custom_settings::known& names, const serve
            (names.has_computed_name && link.residue.doubt() >= routing::doubt::unseen_function);
 }
 
-task<bool> confirm_names(state_check_access session)
+task<bool> confirm_names(session_state& session)
 {
-    session.effects().confirm_names();
-    for (std::size_t i = 0; i < session.lease().links.size(); ++i)
-        co_await confirm_names_on(session, *session.lease().links[i]);
+    session.effects.confirm_names();
+    for (std::size_t i = 0; i < session.lease.links.size(); ++i)
+        co_await confirm_names_on(session, *session.lease.links[i]);
     co_await bind_roles(session);
     co_return true;
 }
 
-task<> discover_custom_settings(replay_access session, server_link& link)
+task<> discover_custom_settings(session_state& session, server_link& link)
 {
     if (!link.unconfirmed_names.is_empty()) co_await confirm_names_on(session, link);
     const bool has_run_code = link.residue.remove(residue::names_by_code);
@@ -268,12 +267,12 @@ task<> discover_custom_settings(replay_access session, server_link& link)
     }
 }
 
-void expect_computed_names(analysis_access session)
+void expect_computed_names(session_state& session)
 {
     const auto expect = [&session](const routing::query_facts_ptr& text) {
         if (!text || !text->runs_hidden_code) return;
         if (const auto* const known = facts_of(session, text); known && known->computes_local_name)
-            session.record().custom_names.add_computed_locally();
+            session.record.custom_names.add_computed_locally();
     };
     if (session.work().items.empty()) expect(session.work().facts);
     for (const auto& item : session.work().items) {

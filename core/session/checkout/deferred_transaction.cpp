@@ -42,24 +42,24 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
     return false;
 }
 
-void begin_during_read(connection_access session)
+void begin_during_read(session_state& session)
 {
-    if (!has_deferral_expired(session.client(), session.transaction(), session.work())) return;
-    auto* const primary = session.lease().main_connection();
+    if (!has_deferral_expired(session.client, session.transaction, session.work())) return;
+    auto* const primary = session.lease.main_connection();
     if (!primary || has_sent_begin(*primary) || !may_begin_on(session.cluster(), *primary) ||
-        lacks_settings(session.record(), session.lease(), *primary))
+        lacks_settings(session.record, session.lease, *primary))
         return;
     primary->transaction_settings = 0;
     send_internal_query(session.home(), *primary,
-                        session.record().tracker.modes().begin_statement(false));
+                        session.record.tracker.modes().begin_statement(false));
 }
 
-task<bool> begin_between_requests(connection_access session)
+task<bool> begin_between_requests(session_state& session)
 {
-    const int node = session.transaction().node();
-    auto* const link = session.lease().main_connection();
+    const int node = session.transaction.node();
+    auto* const link = session.lease.main_connection();
     bool can_begin = link != nullptr;
-    if (can_begin && lacks_settings(session.record(), session.lease(), *link))
+    if (can_begin && lacks_settings(session.record, session.lease, *link))
         can_begin = co_await replay_settings(session, *link);
     if (can_begin && co_await replay_transaction(session, *link)) co_return true;
     if (link)

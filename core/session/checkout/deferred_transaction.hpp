@@ -4,7 +4,7 @@
 
 #include "core/links/server_link.hpp"
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -21,10 +21,10 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
 
 /// Sends BEGIN without waiting if the deferral expires while a standby runs a request, so that
 /// idle_session_timeout does not apply. The transaction's settings follow after the request.
-void begin_during_read(connection_access session);
+void begin_during_read(session_state& session);
 
 /// Sends BEGIN to the primary once it may be deferred no longer. Always returns true: the session
 /// continues.
-runtime::task<bool> begin_between_requests(connection_access session);
+runtime::task<bool> begin_between_requests(session_state& session);
 
 }  // namespace pgtorii::core

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 // PostgreSQL refuses to change a transaction's characteristics after its first query (25001). If
 // that query has run elsewhere, the primary must take a snapshot first. Otherwise a transaction

@@ -8,13 +8,13 @@
 
 namespace pgtorii::core {
 
-runtime::task<> rule_out_implicit_state(replay_access session, server_link& link)
+runtime::task<> rule_out_implicit_state(session_state& session, server_link& link)
 {
-    auto& client = session.client();
-    const auto& lease = session.lease();
+    auto& client = session.client;
+    const auto& lease = session.lease;
     if (lease.shares_connections() || lease.links.size() > 1 ||
         client.settings->pin_unknown_functions == config::unknown_function_policy::trust ||
-        client.catalog().has_no_implicit_state_since(session.pinning().last_request_at()) ||
+        client.catalog().has_no_implicit_state_since(session.pinning.last_request_at()) ||
         needs_effect_analysis(client, lease))
         co_return;
     const auto began = clock::now();

@@ -49,17 +49,17 @@ bool may_notice_reset_statements(const session_record& record,
 
 /// Returns true if the reset may be part of the request's transaction, which costs far less. Only
 /// an error then undoes it, and nothing must read the session's state from the server afterwards.
-bool may_reset_in_transaction(send_access session, const server_link& link)
+bool may_reset_in_transaction(session_state& session, const server_link& link)
 {
     using routing::verdict;
     const auto& facts = session.work().facts;
-    if (link.may_have_odd_settings || session.transaction().status() != 'I' || !facts ||
-        facts->is_multi() || session.effects().facts_may_be_stale())
+    if (link.may_have_odd_settings || session.transaction.status() != 'I' || !facts ||
+        facts->is_multi() || session.effects.facts_may_be_stale())
         return false;
     const auto& statement = facts->first();
     return (statement.kind == routing::statement_kind::select || routing::writes_rows(statement)) &&
-           !may_notice_reset_statements(session.record(), statement) &&
-           !possible_effects(session, facts, link.node() == session.lease().main_node())
+           !may_notice_reset_statements(session.record, statement) &&
+           !possible_effects(session, facts, link.node() == session.lease.main_node())
                 .leaves(~unsigned{verdict::sequence_values});
 }
 
@@ -83,22 +83,22 @@ bool keeps_application_name(const client& client, const server_link& link)
 
 }  // namespace
 
-bool may_reset_inline(analysis_access session, const unit& request, const server_link& link)
+bool may_reset_inline(session_state& session, const unit& request, const server_link& link)
 {
     if (link.settings_version != server_link::unknown_version) return false;
     const auto& work = session.work();
     const bool is_single = request.type == unit::kind::query ? is_plain_query(*work.facts)
                                                              : work.way.is_single_statement;
-    auto& settings = session.record().settings;
+    auto& settings = session.record.settings;
     return is_single && request.is_whole && link.status == 'I' &&
-           !session.transaction().is_in_request() && !link.residue.has(residue::foreign_plans) &&
+           !session.transaction.is_in_request() && !link.residue.has(residue::foreign_plans) &&
            settings.is_certain() && !settings.has_uncommitted() &&
            session_settings::are_equal(settings.link_settings(), {}) &&
            session_settings::is_only_unknown(link.settings) &&
-           keeps_application_name(session.client(), link);
+           keeps_application_name(session.client, link);
 }
 
-void queue_reset(send_access session, server_link& link)
+void queue_reset(session_state& session, server_link& link)
 {
     const bool is_in_transaction = may_reset_in_transaction(session, link);
     internal_messages out{session.home(), link, consumer::prelude};
@@ -108,7 +108,7 @@ void queue_reset(send_access session, server_link& link)
         queue_separate_reset(link, out);
     out.queue();
     link.settings = nullptr;
-    link.settings_version = session.record().settings.version();
+    link.settings_version = session.record.settings.version();
     session.work().now.has_sent_reset = true;
     session.work().now.is_reset_undoable = is_in_transaction;
 }

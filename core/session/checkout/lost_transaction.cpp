@@ -62,9 +62,9 @@ bool is_ignored_after_failure(const routing::statement_facts& statement)
 
 /// Answers the Close messages that a request begins with, and leaves the rest as the request.
 /// pgjdbc puts them in front of its ROLLBACK, which must not need a connection.
-void answer_leading_closes(connection_access session, unit& request)
+void answer_leading_closes(session_state& session, unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     std::size_t bytes = 0;
     for (const auto& item : session.work().items) {
         if (item.type != 'C' || item.is_broken) break;
@@ -81,10 +81,10 @@ void answer_leading_closes(connection_access session, unit& request)
 
 /// Answers a request that ends a lost transaction, or can only get an error. Returns false for
 /// other requests.
-bool answer_without_server(connection_access session, const unit& request)
+bool answer_without_server(session_state& session, const unit& request)
 {
-    auto& client = session.client();
-    auto& transaction = session.transaction();
+    auto& client = session.client;
+    auto& transaction = session.transaction;
     auto& work = session.work();
 
     const auto statement = sole_statement_of(client.unread(), work, request);
@@ -108,7 +108,7 @@ bool answer_without_server(connection_access session, const unit& request)
     if (is_ignored || must_report)
         client.add_error(error);
     else
-        add_completion(session.home(), session.record(), work, "ROLLBACK");
+        add_completion(session.home(), session.record, work, "ROLLBACK");
     if (end) transaction.end_lost();
     client.send_replies();
     skip_request(session, request);
@@ -117,13 +117,13 @@ bool answer_without_server(connection_access session, const unit& request)
 
 }  // namespace
 
-bool refuse_work_after_commit(connection_access session, unit& request)
+bool refuse_work_after_commit(session_state& session, unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     if (request.type != unit::kind::query) return false;
     (void)analyze_and_route(session, request);
     if (!continues_after_commit(session.work())) return false;
-    const auto lost = session.transaction().take_unreported_loss();
+    const auto lost = session.transaction.take_unreported_loss();
     if (!lost) return false;
     client.log_received(client.input.bytes().first(request.bytes));
     client.send_error(take_loss_error(client, *lost));
@@ -131,14 +131,14 @@ bool refuse_work_after_commit(connection_access session, unit& request)
     return true;
 }
 
-task<bool> replace_lost_transaction(connection_access session, unit& request)
+task<bool> replace_lost_transaction(session_state& session, unit& request)
 {
-    auto& client = session.client();
-    auto& transaction = session.transaction();
+    auto& client = session.client;
+    auto& transaction = session.transaction;
     const bool needs_no_server =
         analyze_and_route(session, request).choice.target == routing::target::local;
     if (needs_no_server && request.type == unit::kind::extended &&
-        (client.has_refusal() || session.stream().has_inserted_sync()))
+        (client.has_refusal() || session.stream.has_inserted_sync()))
         co_return true;
     if (request.type == unit::kind::extended && request.is_whole && request.bytes > 0) {
         answer_leading_closes(session, request);
@@ -151,19 +151,19 @@ task<bool> replace_lost_transaction(connection_access session, unit& request)
     bool is_replaced = false;
     if (link && !client.is_over()) {
         (void)co_await run_internal(session, *link,
-                                    session.record().tracker.modes().begin_statement(false));
+                                    session.record.tracker.modes().begin_statement(false));
         if (!link->is_broken()) (void)co_await run_internal(session, *link, failing_statement);
         is_replaced = !link->is_broken() && link->status == 'E';
     }
     if (client.is_over()) co_return false;
     if (is_replaced) {
-        session.record().tracker.ready('E');
+        session.record.tracker.ready('E');
         transaction.end_replacement(link->node(), unreported);
         co_return true;
     }
     transaction.end_replacement({}, {});
     if (link) {
-        drop_connection(client, session.lease(), session.work(), *link);
+        drop_connection(client, session.lease, session.work(), *link);
         client.send_error(rolled_back_error(route.node));
     }
     client.send_refusal();
@@ -171,7 +171,7 @@ task<bool> replace_lost_transaction(connection_access session, unit& request)
     co_return false;
 }
 
-task<bool> move_before_request(connection_access session, unit& request)
+task<bool> move_before_request(session_state& session, unit& request)
 {
     (void)analyze_and_route(session, request);
     const auto* const end = request.is_whole ? transaction_end_of_request(session.work()) : nullptr;
@@ -180,8 +180,8 @@ task<bool> move_before_request(connection_access session, unit& request)
         co_return true;
     }
     if (co_await move_transaction(session)) co_return true;
-    session.client().send_refusal();
-    if (!session.client().is_over()) skip_request(session, request);
+    session.client.send_refusal();
+    if (!session.client.is_over()) skip_request(session, request);
     co_return false;
 }
 

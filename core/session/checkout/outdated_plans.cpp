@@ -37,12 +37,12 @@ bool must_discard_plans(const client& client, const lease& lease, const unit_at_
                           has_replayed_ddl(client, link, hidden_at));
 }
 
-runtime::task<bool> discard_outdated_plans(internal_query_access session, server_link& link)
+runtime::task<bool> discard_outdated_plans(session_state& session, server_link& link)
 {
     const auto now = clock::now();
     const bool has_ddl =
-        link.node() == session.lease().main_node() ||
-        has_replayed_ddl(session.client(), link, session.client().catalog().name_hidden_at());
+        link.node() == session.lease.main_node() ||
+        has_replayed_ddl(session.client, link, session.client.catalog().name_hidden_at());
     internal_messages{session.home(), link}.run("DISCARD PLANS").sync().send();
     if (!co_await finish_internal(session, link)) co_return false;
     link.note_plans_discarded();

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -12,6 +12,6 @@ namespace pgtorii::core {
 bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,
                         server_link& link);
 /// Returns false if the connection is lost.
-runtime::task<bool> discard_outdated_plans(internal_query_access session, server_link& link);
+runtime::task<bool> discard_outdated_plans(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

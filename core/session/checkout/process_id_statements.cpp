@@ -27,12 +27,12 @@ bool choose_own_id(const client& client, const lease& lease, const server_link& 
     return !names_session && uses.has_only_calls;
 }
 
-rewrite_options rewrite_options_for(analysis_access session, const server_link& link,
+rewrite_options rewrite_options_for(session_state& session, const server_link& link,
                                     const routing::process_id_uses& uses, bool has_successor)
 {
-    return {.own_id = session.client().pid,
+    return {.own_id = session.client.pid,
             .node = link.node(),
-            .replaces_own_id = choose_own_id(session.client(), session.lease(), link, uses),
+            .replaces_own_id = choose_own_id(session.client, session.lease, link, uses),
             .has_successor = has_successor};
 }
 
@@ -46,7 +46,7 @@ bool is_last_statement(const std::vector<request_message>& items, const request_
 
 }  // namespace
 
-std::optional<std::string> rewrite_query(analysis_access session, const server_link& link,
+std::optional<std::string> rewrite_query(session_state& session, const server_link& link,
                                          std::string_view sql)
 {
     auto& work = session.work();
@@ -62,11 +62,11 @@ std::optional<std::string> rewrite_query(analysis_access session, const server_l
     std::size_t copied = 0;
     for (std::size_t i = 0; i < statements.size(); ++i) {
         const auto& each = statements[i];
-        const auto text = text_with_process_ids(session.record(), *work.facts, each, sql);
+        const auto text = text_with_process_ids(session.record, *work.facts, each, sql);
         if (text.empty()) continue;
         const auto uses = routing::find_process_ids(text);
         process_arguments arguments;
-        look_up_sessions(session.client(), work, uses, arguments);
+        look_up_sessions(session.client, work, uses, arguments);
         auto rewritten = rewrite_process_ids(
             text, uses, arguments,
             rewrite_options_for(session, link, uses, i + 1 < statements.size()));
@@ -84,7 +84,7 @@ std::optional<std::string> rewrite_query(analysis_access session, const server_l
     return result.append(sql.substr(copied));
 }
 
-std::optional<prepared_statement> rewrite_for_bind(analysis_access session, const server_link& link,
+std::optional<prepared_statement> rewrite_for_bind(session_state& session, const server_link& link,
                                                    const request_message& item)
 {
     auto& state = session.work().use_process_ids();

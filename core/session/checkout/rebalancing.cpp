@@ -42,16 +42,16 @@ bool is_reader_endpoint(const ha::cluster_view& view, int node)
 }
 
 /// Returns the best node that the session could move to, which may be its current one.
-int choose_destination(connection_access session, int assigned)
+int choose_destination(session_state& session, int assigned)
 {
     auto& cluster = session.cluster();
-    const auto& client = session.client();
+    const auto& client = session.client;
     const auto& view = *cluster.view;
-    const int from = session.lease().balanced_node;
+    const int from = session.lease.balanced_node;
     const bool has_positions =
         client.settings->backend_clustering_mode == config::clustering_mode::streaming_replication;
     const auto excluded = routing::nodes_where(view, [&](const ha::node_view& node) {
-        if (!can_serve_reads(cluster, session.lease(), node.id) || node.is_closed) return true;
+        if (!can_serve_reads(cluster, session.lease, node.id) || node.is_closed) return true;
         if (node.id == from || node.id == view.primary) return false;
         return !has_positions || client.rules()->is_late(node) ||
                (!is_reader_endpoint(view, node.id) && is_far_behind(cluster, node.id, from));
@@ -88,14 +88,14 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
     co_return false;
 }
 
-void move_session(connection_access session, int to)
+void move_session(session_state& session, int to)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     auto* const old = lease.connection_to(std::exchange(lease.balanced_node, to));
     // A former primary may have state of the session, whose loss must be reported.
     if (old && old != lease.main_connection() && !lease.shares_connections() &&
-        old->node() != session.pinning().state_node())
-        drop_connection(session.client(), lease, session.work(), *old);
+        old->node() != session.pinning.state_node())
+        drop_connection(session.client, lease, session.work(), *old);
 }
 
 }  // namespace
@@ -105,11 +105,11 @@ task<bool> catch_up(client& client, int to, int from)
     return wait_until_caught_up(client, to, from, first_move_wait);
 }
 
-task<> review_balanced_node(connection_access session)
+task<> review_balanced_node(session_state& session)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto& cluster = session.cluster();
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     auto& review = lease.balance_review;
     const auto epoch = cluster.balance_epoch();
     const int from = lease.balanced_node;
@@ -121,7 +121,7 @@ task<> review_balanced_node(connection_access session)
     if (const auto earliest = earliest_move(client); cluster.loop.now() < earliest)
         co_return review.postpone(epoch, earliest);
     review.postpone(epoch, cluster.loop.now() + std::chrono::seconds{1});
-    if (cluster.view->primary < 0 || has_standby_to_check(session.transaction(), lease)) co_return;
+    if (cluster.view->primary < 0 || has_standby_to_check(session.transaction, lease)) co_return;
     const int to = choose_destination(session, assigned);
     if (to != assigned) cluster.causal.want();  // to learn when the assigned node has caught up
     if (to == from) co_return;

@@ -38,15 +38,15 @@ bool must_retire(const client& client, const lease& lease, const server_link& li
 }
 
 /// Returns true if all of the session's state is recorded, so that its connections can be released.
-bool may_share(inspection_access session)
+bool may_share(const session_state& session)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     return lease.shares_connections() && !lease.has_extra_slot() && !lease.links.empty() &&
-           session.transaction().status() == 'I' && !session.transaction().is_in_request() &&
-           !has_unmovable_state(session) && !session.pinning().is_pinned() &&
-           !session.stream().drops_until_sync() && !session.record().settings.has_uncommitted() &&
-           session.client().settings->connection_cache &&
-           !is_template_database(session.client().database());
+           session.transaction.status() == 'I' && !session.transaction.is_in_request() &&
+           !has_unmovable_state(session) && !session.pinning.is_pinned() &&
+           !session.stream.drops_until_sync() && !session.record.settings.has_uncommitted() &&
+           session.client.settings->connection_cache &&
+           !is_template_database(session.client.database());
 }
 
 bool is_quiet(const server_link& link)
@@ -55,14 +55,14 @@ bool is_quiet(const server_link& link)
 }
 
 /// Reads the outstanding replies on a connection whose client has left during a request.
-task<> drain(connection_access session, server_link& link)
+task<> drain(session_state& session, server_link& link)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     // A partly sent message cannot be completed. A missing Sync must not be added, because it would
     // commit work that the client never asked to commit. Closing the connection rolls that work
     // back.
-    bool can_continue = link.transport.is_open() && session.stream().streaming_bytes() == 0 &&
+    bool can_continue = link.transport.is_open() && session.stream.streaming_bytes() == 0 &&
                         !link.ledger.awaits_sync();
     work.now.stop_sending();
     bool has_ended_copy = false;
@@ -84,7 +84,7 @@ task<> drain(connection_access session, server_link& link)
             // With a direct connection, the server would notice the disconnect at its next write.
             if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
                 work.drained_bytes = 0;
-                session.lease().cancel(link);
+                session.lease.cancel(link);
             }
             if (!link.ledger.is_copying_in() || has_ended_copy) break;
         }
@@ -107,14 +107,14 @@ bool is_unused(const client& client, const server_link& link)
 }
 
 /// Runs the reset queries. Returns false if one fails or times out.
-task<bool> reset(replay_access session, server_link& link)
+task<bool> reset(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const scoped_timeout timeout{client, reset_timeout};
     auto statements = client.settings->reset_query_list.items;
     // Shared connections rely on their recorded state, so they must be clean whatever
     // reset_query_list contains.
-    if (session.lease().shares_connections() &&
+    if (session.lease.shares_connections() &&
         (statements.empty() || statements.back() != "DISCARD ALL"))
         statements.emplace_back("DISCARD ALL");
     bool is_clean = true;
@@ -142,41 +142,41 @@ task<bool> reset(replay_access session, server_link& link)
 
 }  // namespace
 
-bool is_exchangeable(inspection_access session, const server_link& link)
+bool is_exchangeable(const session_state& session, const server_link& link)
 {
-    return session.transaction().status() == 'I' && link.ledger.is_idle() &&
-           !session.pinning().is_pinned() && !must_keep_connection(session, link);
+    return session.transaction.status() == 'I' && link.ledger.is_idle() &&
+           !session.pinning.is_pinned() && !must_keep_connection(session, link);
 }
 
-bool must_close_connection(inspection_access session, const server_link& link)
+bool must_close_connection(const session_state& session, const server_link& link)
 {
-    const bool is_closed = session.lease().rejects_connections(link.node()) &&
-                           link.node() != session.lease().main_node();
+    const bool is_closed =
+        session.lease.rejects_connections(link.node()) && link.node() != session.lease.main_node();
     const auto& view = *session.cluster().view;
     if (view.is_current(link.node(), link.node_generation))
         return is_closed && is_exchangeable(session, link);
     // A standby's old address is no longer monitored, so its connection is treated as lost.
     const bool is_idle_standby = view.primary >= 0 && link.node() != view.primary &&
-                                 link.node() != session.pinning().state_node() &&
-                                 !session.lease().is_exclusive &&
-                                 session.transaction().status() == 'I' && link.ledger.is_idle();
+                                 link.node() != session.pinning.state_node() &&
+                                 !session.lease.is_exclusive &&
+                                 session.transaction.status() == 'I' && link.ledger.is_idle();
     return is_idle_standby || is_exchangeable(session, link);
 }
 
-bool has_connection_to_close(inspection_access session)
+bool has_connection_to_close(const session_state& session)
 {
-    return std::ranges::any_of(session.lease().links, [&session](const auto& link) {
+    return std::ranges::any_of(session.lease.links, [&session](const auto& link) {
         return must_close_connection(session, *link);
     });
 }
 
-void release_idle_connections(connection_access session)
+void release_idle_connections(session_state& session)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     if (lease.links.empty() && lease.has_slot() && lease.shares_connections() &&
-        session.transaction().status() == 'I' && !session.transaction().is_in_request()) {
+        session.transaction.status() == 'I' && !session.transaction.is_in_request()) {
         // The session has no connection, so any state that it was pinned for is gone.
-        session.pinning().unpin();
+        session.pinning.unpin();
         lease.release_pool_slots();
         return;
     }
@@ -191,8 +191,8 @@ void release_idle_connections(connection_access session)
             [[unlikely]]
             send_internal_query(session.home(), *link, "");
         if (next == disposal::keep || !is_quiet(*link)) return;
-        if (next == disposal::close || must_retire(session.client(), lease, *link)) {
-            drop_connection(session.client(), lease, session.work(), *link);
+        if (next == disposal::close || must_retire(session.client, lease, *link)) {
+            drop_connection(session.client, lease, session.work(), *link);
             return release_idle_connections(session);
         }
         if (link->statements.size() > statement_count_max) {
@@ -201,13 +201,13 @@ void release_idle_connections(connection_access session)
             return;  // the release is retried after the reply
         }
     }
-    const bool are_plans_private = session.effects().take_private_plans();
+    const bool are_plans_private = session.effects.take_private_plans();
     for (auto& link : lease.links) {
-        link->last_holder = session.client().identity();
+        link->last_holder = session.client.identity();
         link->returned_at = session.home().loop.now();
         if (are_plans_private) link->residue.add(residue::private_plans);
         if (!link->watches_catalog()) [[unlikely]]
-            link->watch_catalog(session.client().catalog());
+            link->watch_catalog(session.client.catalog());
         link->names_to_close.clear();
         link->settings_version = server_link::unknown_version;
         link->transaction_settings = 0;
@@ -215,26 +215,26 @@ void release_idle_connections(connection_access session)
     lease.release_connections();
 }
 
-task<> release_after_internal_replies(connection_access session)
+task<> release_after_internal_replies(session_state& session)
 {
-    for (std::size_t i = 0; may_share(session) && i < session.lease().links.size(); ++i) {
-        auto& link = *session.lease().links[i];
+    for (std::size_t i = 0; may_share(session) && i < session.lease.links.size(); ++i) {
+        auto& link = *session.lease.links[i];
         if (link.ledger.is_idle() || link.ledger.owes_client_results()) continue;
-        const scoped_timeout timeout{session.client(), reset_timeout};
+        const scoped_timeout timeout{session.client, reset_timeout};
         co_await drain(session, link);
     }
     release_idle_connections(session);
 }
 
-task<> reset_and_release_connections(connection_access session)
+task<> reset_and_release_connections(session_state& session)
 {
-    auto& lease = session.lease();
-    auto& client = session.client();
+    auto& lease = session.lease;
+    auto& client = session.client;
     auto& loop = session.home().loop;
     for (std::size_t i = 0; i < lease.links.size();) {
         auto& link = *lease.links[i];
         const bool is_read_running =
-            !link.ledger.is_idle() && session.record().tracker.unit_is_read();
+            !link.ledger.is_idle() && session.record.tracker.unit_is_read();
         scoped_timeout timeout{client};
         if (is_read_running) {
             // The rows of a read are no longer needed. A write runs to completion, as on a direct

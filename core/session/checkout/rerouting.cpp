@@ -36,11 +36,11 @@ bool is_statement_error(std::string_view sqlstate)
 }
 
 /// Returns true if a healthy server has rejected the replay of the session's state.
-bool has_refused_state(inspection_access session, const server_link& link)
+bool has_refused_state(const session_state& session, const server_link& link)
 {
     const auto* const error = session.work().internal.last_error();
-    return error && is_statement_error(error->sqlstate) && session.transaction().status() == 'I' &&
-           !link.is_broken() && !session.pinning().is_pinned() && !has_unmovable_state(session);
+    return error && is_statement_error(error->sqlstate) && session.transaction.status() == 'I' &&
+           !link.is_broken() && !session.pinning.is_pinned() && !has_unmovable_state(session);
 }
 
 /// Returns true if the request only resets these settings. An empty list stands for the role and
@@ -90,13 +90,13 @@ bool is_served_without_setting(client& client, session_record& record, const uni
 
 }  // namespace
 
-bool reroute(connection_access session, unit_route& route, const opening& outcome)
+bool reroute(session_state& session, unit_route& route, const opening& outcome)
 {
-    auto& lease = session.lease();
-    auto& client = session.client();
+    auto& lease = session.lease;
+    auto& client = session.client;
     if (client.is_over()) return false;
     const bool is_standby = route.node != lease.main_node();
-    const bool has_transaction = session.transaction().status() != 'I';
+    const bool has_transaction = session.transaction.status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
     if (!has_room && !has_transaction && (client.wants_cancel || !lease.can_use_primary())) {
         client.refuse(outcome.error);
@@ -132,7 +132,7 @@ bool reroute(connection_access session, unit_route& route, const opening& outcom
         // Wait until the control plane has detected the failure, and perhaps found a new primary.
         // The request can move, because without a connection no part of it is on the old primary.
         route.node = -1;
-        session.transaction().move_request(-1);
+        session.transaction.move_request(-1);
         return true;
     }
     error.severity = "ERROR";
@@ -140,22 +140,22 @@ bool reroute(connection_access session, unit_route& route, const opening& outcom
     return false;
 }
 
-bool handle_unusable_connection(connection_access session, unit_route& route, server_link& link,
+bool handle_unusable_connection(session_state& session, unit_route& route, server_link& link,
                                 connection_readiness state, bool& must_be_unused)
 {
     if (state == connection_readiness::not_shareable) {
-        session.record().tracker.keep_transaction();
+        session.record.tracker.keep_transaction();
         route =
             resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
         return true;
     }
-    const bool is_main = route.node == session.lease().main_node();
+    const bool is_main = route.node == session.lease.main_node();
     if (is_main && has_refused_state(session, link)) {
         // State left by earlier sessions may be the cause, as with temp_buffers.
         must_be_unused = !must_be_unused && link.lease_count > 1;
-        drop_connection(session.client(), session.lease(), session.work(), link);
+        drop_connection(session.client, session.lease, session.work(), link);
         return must_be_unused ||
-               is_served_without_setting(session.client(), session.record(), session.work());
+               is_served_without_setting(session.client, session.record, session.work());
     }
     // The client never sees the error of this replay: the connection is closed, and the primary
     // serves the request.
@@ -166,30 +166,30 @@ bool handle_unusable_connection(connection_access session, unit_route& route, se
         // Temporary tables, locks and similar state are lost. On another connection the client
         // would continue without noticing that.
         if (session.work().lost_error) failed.error = *session.work().lost_error;
-        session.client().send_fatal(failed.error);
-        session.client().is_ending = true;
+        session.client.send_fatal(failed.error);
+        session.client.is_ending = true;
         return false;
     }
-    if (is_main && session.transaction().status() != 'I') {
+    if (is_main && session.transaction.status() != 'I') {
         drop_at_checkout(session, link);
         return true;  // the caller restarts the transaction elsewhere, or fails it
     }
-    drop_connection(session.client(), session.lease(), session.work(), link);
+    drop_connection(session.client, session.lease, session.work(), link);
     return reroute(session, route, failed);
 }
 
-bool handle_failed_reclaim(connection_access session, unit_route& route, server_link& link,
+bool handle_failed_reclaim(session_state& session, unit_route& route, server_link& link,
                            bool& must_be_unused)
 {
     const auto error = session.work().internal.take_error();
     const bool is_refused = error && !link.is_broken() && !has_unmovable_state(session);
     link.residue.add(residue::broken);
-    if (session.client().is_over()) return false;
+    if (session.client.is_over()) return false;
     if (!is_refused)
         return handle_unusable_connection(session, route, link, connection_readiness::lost,
                                           must_be_unused);
-    drop_connection(session.client(), session.lease(), session.work(), link);
-    report_server_error(session.client(), *error);
+    drop_connection(session.client, session.lease, session.work(), link);
+    report_server_error(session.client, *error);
     return false;
 }
 

@@ -24,10 +24,10 @@ namespace {
 /// Tests the connection to the primary after a failed catalog lookup, and closes it if it is lost,
 /// so that the checkout moves the transaction. After a statement with unknown effects was sent, the
 /// transaction could no longer move.
-task<> detect_lost_primary(connection_access session, const unit_route& route)
+task<> detect_lost_primary(session_state& session, const unit_route& route)
 {
-    auto* const link = session.lease().main_connection();
-    if (!link || link->node() != route.node || session.transaction().is_in_request() ||
+    auto* const link = session.lease.main_connection();
+    if (!link || link->node() != route.node || session.transaction.is_in_request() ||
         !may_move_transaction(session))
         co_return;
     internal_messages{session.home(), *link}.sync().send();
@@ -41,11 +41,11 @@ task<> detect_lost_primary(connection_access session, const unit_route& route)
 }
 
 /// Returns true if a state check has aborted the transaction, for example by statement_timeout.
-bool has_check_failed_transaction(inspection_access session)
+bool has_check_failed_transaction(const session_state& session)
 {
-    const auto* const primary = session.lease().main_connection();
-    return primary && primary->status == 'E' && session.transaction().status() == 'T' &&
-           !session.transaction().is_in_request() && session.work().internal.last_error();
+    const auto* const primary = session.lease.main_connection();
+    return primary && primary->status == 'E' && session.transaction.status() == 'T' &&
+           !session.transaction.is_in_request() && session.work().internal.last_error();
 }
 
 /// Returns true for "invalid role OID" with the session's own role.
@@ -58,10 +58,10 @@ bool is_role_dropped(const client& client, const protocol::pg_error& error)
 
 }  // namespace
 
-task<unit_route> wait_to_route(connection_access session, unit& request)
+task<unit_route> wait_to_route(session_state& session, unit& request)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     auto route = analyze_and_route(session, request);
     auto start = session.home().loop.now();
     auto replay_start = start;  // catalog lookups do not use up causal_reads_timeout
@@ -104,11 +104,11 @@ task<unit_route> wait_to_route(connection_access session, unit& request)
     co_return route;
 }
 
-task<request_outcome> refuse_after_routing_wait(connection_access session, const unit& request)
+task<request_outcome> refuse_after_routing_wait(session_state& session, const unit& request)
 {
-    if (session.client().is_over() || !has_check_failed_transaction(session))
+    if (session.client.is_over() || !has_check_failed_transaction(session))
         co_return co_await fail_if_canceled(session, request);
-    auto& client = session.client();
+    auto& client = session.client;
     const auto& error = *session.work().internal.last_error();
     // The role was dropped. End the session as role_check_period soon would, instead of blaming its
     // statement.
@@ -120,7 +120,7 @@ task<request_outcome> refuse_after_routing_wait(connection_access session, const
         co_return co_await fail_if_canceled(session, request);
     }
     client.refuse(error);
-    session.record().tracker.ready('E');
+    session.record.tracker.ready('E');
     co_return refuse_request(session, request);
 }
 

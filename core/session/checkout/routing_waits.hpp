@@ -2,7 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/request_result.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -10,11 +10,11 @@ namespace pgtorii::core {
 // causal reads.
 
 /// Waits a limited time for missing information, then routes the request again.
-runtime::task<unit_route> wait_to_route(connection_access session, unit& request);
+runtime::task<unit_route> wait_to_route(session_state& session, unit& request);
 
 /// Refuses the request if it was canceled meanwhile, or if a state check has failed its
 /// transaction.
-runtime::task<request_outcome> refuse_after_routing_wait(connection_access session,
+runtime::task<request_outcome> refuse_after_routing_wait(session_state& session,
                                                          const unit& request);
 
 }  // namespace pgtorii::core

@@ -24,7 +24,7 @@ struct sequence_use {
     bool is_likely = false;    ///< The text or the catalog shows that a sequence is advanced.
 };
 
-sequence_use sequence_use_of(analysis_access session, const routing::query_facts_ptr& sent)
+sequence_use sequence_use_of(session_state& session, const routing::query_facts_ptr& sent)
 {
     using routing::verdict;
     const auto found = possible_effects(session, routing::content_of(sent));
@@ -33,7 +33,7 @@ sequence_use sequence_use_of(analysis_access session, const routing::query_facts
     use.is_likely = found.leaves(verdict::sequence_values);
     bool is_read = true;
     for (const auto& statement : sent->statements) {
-        for_each_nested_statement(session.record(), session.work(), statement,
+        for_each_nested_statement(session.record, session.work(), statement,
                                   [&](const routing::statement_facts& each) {
                                       use.reads_values |= each.tells_numbers;
                                       use.is_likely |= use.advances && routing::inserts_rows(each);
@@ -56,28 +56,28 @@ sequence_use sequence_use_of(analysis_access session, const routing::query_facts
 /// obtains. They may then stay among those of other sessions, and are discarded with them before
 /// any currval(). This applies only to sessions that keep alternating with others on a connection,
 /// and so often lose their values anyway.
-bool are_values_unwanted(pinning_access session, const server_link& link)
+bool are_values_unwanted(session_state& session, const server_link& link)
 {
     constexpr std::chrono::milliseconds recently{100};
-    const auto& pool = *session.client().pool;
+    const auto& pool = *session.client.pool;
     const auto& work = session.work();
-    const bool is_alone = session.transaction().status() == 'I' && work.way.has_end &&
+    const bool is_alone = session.transaction.status() == 'I' && work.way.has_end &&
                           (work.items.empty() || !work.way.is_pipeline);
     if (!is_alone || !link.residue.has(residue::foreign_sequences) || pool.reserves_for_currval ||
-        session.pinning().is_pinned())
+        session.pinning.is_pinned())
         return false;
     return session.home().loop.now() - link.previous_holder_left < recently &&
-           session.lease().count_discard_for_call();
+           session.lease.count_discard_for_call();
 }
 
 }  // namespace
 
-bool must_discard_sequences(pinning_access session, server_link& link,
+bool must_discard_sequences(session_state& session, server_link& link,
                             const routing::query_facts_ptr& sent)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     if (!lease.shares_connections() || link.node() != lease.main_node() ||
-        session.transaction().status() == 'E')
+        session.transaction.status() == 'E')
         return false;
     const auto& first = sent->first();
     if (sent->is_self_contained &&
@@ -87,13 +87,13 @@ bool must_discard_sequences(pinning_access session, server_link& link,
     if (use.reads_values &&
         (link.residue.has(residue::own_sequences) ? link.residue.has(residue::foreign_sequences)
                                                   : lease.has_released_sequences()) &&
-        !session.client().pool->reserves_for_currval)
+        !session.client.pool->reserves_for_currval)
         lease.note_late_currval();
     if (use.reads_values) lease.note_sequence_read();
     if (use.is_likely) lease.note_sequence_advanced();
     if (use.advances) {
         link.residue.add(residue::own_sequences);
-        if (session.client().settings->pin_sequence_numbers && !use.is_unlikely)
+        if (session.client.settings->pin_sequence_numbers && !use.is_unlikely)
             pin(session, "numbers from sequences");
     }
     if (use.is_clean_call && are_values_unwanted(session, link)) return false;
@@ -104,7 +104,7 @@ bool must_discard_sequences(pinning_access session, server_link& link,
     return (use.advances || use.reads_values) && link.residue.remove(residue::foreign_sequences);
 }
 
-void discard_sequences_before_request(pinning_access session, server_link& link)
+void discard_sequences_before_request(session_state& session, server_link& link)
 {
     if (session.work().way.is_single_statement && session.work().way.plain_read) return;
     // DISCARD takes a snapshot, so it must follow such statements, inside the request.

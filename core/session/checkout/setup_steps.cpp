@@ -92,47 +92,47 @@ bool may_join_transaction(const routing::session_tracker& tracker, const server_
 
 /// Returns true if the snapshot must precede the request, because it is sent as a whole. Within
 /// other requests, take_snapshot_in_request() serves.
-bool must_take_snapshot(analysis_access session)
+bool must_take_snapshot(session_state& session)
 {
     const auto& work = session.work();
-    return session.transaction().status() == 'T' && work.facts &&
+    return session.transaction.status() == 'T' && work.facts &&
            (work.items.empty() || work.way.is_single_statement) &&
-           needs_earlier_snapshot(session.record(), session.transaction(), *work.facts);
+           needs_earlier_snapshot(session.record, session.transaction, *work.facts);
 }
 
-task<bool> join_standby(replay_access session, server_link& link)
+task<bool> join_standby(session_state& session, server_link& link)
 {
     if (!co_await learn_isolation(session, link) || link.is_broken()) co_return false;
-    const bool joins = link.residue.has(residue::read_transaction) ||
-                       (session.transaction().status() != 'I' &&
-                        may_join_transaction(session.record().tracker, link));
+    const bool joins =
+        link.residue.has(residue::read_transaction) ||
+        (session.transaction.status() != 'I' && may_join_transaction(session.record.tracker, link));
     // A setting that fails on the standby keeps the rest of the transaction on the primary.
     if (joins && !co_await replay_transaction(session, link)) co_return false;
-    co_return is_standby_ready(session.record(), session.transaction(), session.work(), link);
+    co_return is_standby_ready(session.record, session.transaction, session.work(), link);
 }
 
-bool lacks_custom_settings(replay_access session, const server_link& link)
+bool lacks_custom_settings(session_state& session, const server_link& link)
 {
-    const auto& own = session.record().custom_names;
-    return !(link.custom_names == own) && !session.lease().is_exclusive &&
+    const auto& own = session.record.custom_names;
+    return !(link.custom_names == own) && !session.lease.is_exclusive &&
            !link.custom_names.statement_for(own).empty();
 }
 
 /// Returns the prepared statements of other sessions that the request could see.
-std::vector<std::string> visible_statements(replay_access session, server_link& link)
+std::vector<std::string> visible_statements(session_state& session, server_link& link)
 {
     if (!session.work().facts) return {};
-    return foreign_statements(session.record(), session.lease(), session.work(), link,
+    return foreign_statements(session.record, session.lease, session.work(), link,
                               *session.work().facts);
 }
 
-[[gnu::always_inline]] inline due when_due(setup_step step, replay_access session,
+[[gnu::always_inline]] inline due when_due(setup_step step, session_state& session,
                                            server_link& link)
 {
-    auto& record = session.record();
-    const auto& client = session.client();
-    const auto& transaction = session.transaction();
-    const auto& lease = session.lease();
+    auto& record = session.record;
+    const auto& client = session.client;
+    const auto& transaction = session.transaction;
+    const auto& lease = session.lease;
     const auto& work = session.work();
     switch (step) {
     case setup_step::foreign_custom_settings:
@@ -170,16 +170,16 @@ std::vector<std::string> visible_statements(replay_access session, server_link& 
 }
 
 /// The test for a pipelined request, which cannot rely on the unanswered ones before it.
-bool blocks_pipeline(setup_step step, replay_access session, server_link& link)
+bool blocks_pipeline(setup_step step, session_state& session, server_link& link)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     const auto& work = session.work();
     switch (step) {
     case setup_step::foreign_custom_settings:
-        return !session.lease().is_exclusive && !client.settings->allow_empty_custom_settings &&
-               !link.custom_names.is_subset_of(session.record().custom_names);
+        return !session.lease.is_exclusive && !client.settings->allow_empty_custom_settings &&
+               !link.custom_names.is_subset_of(session.record.custom_names);
     case setup_step::outdated_plans:
-        return link.node() == session.lease().main_node()
+        return link.node() == session.lease.main_node()
                    ? !link.plan_age.is_current(client.catalog().name_hidden_at(), false)
                    : when_due(step, session, link) != due::never;
     case setup_step::custom_settings: return lacks_custom_settings(session, link);
@@ -188,8 +188,8 @@ bool blocks_pipeline(setup_step step, replay_access session, server_link& link)
         const auto& statement = *work.items.front().statement;
         // The result type is not checked in a failed transaction, which a queued request may end.
         return (statement.name.empty() && work.pipeline->has_replaced_unnamed()) ||
-               session.transaction().status() == 'E' ||
-               lacks_statement(session.record(), link, statement, statement.link_name()) ||
+               session.transaction.status() == 'E' ||
+               lacks_statement(session.record, link, statement, statement.link_name()) ||
                must_check_result_type(session, {.type = unit::kind::extended}, link);
     }
     default: return false;  // The pipeline's first request has had it, and none undoes it.
@@ -197,7 +197,7 @@ bool blocks_pipeline(setup_step step, replay_access session, server_link& link)
 }
 
 /// Returns false if the step fails.
-task<bool> run_step(setup_step step, replay_access session, server_link& link)
+task<bool> run_step(setup_step step, session_state& session, server_link& link)
 {
     switch (step) {
     case setup_step::stale_transaction:
@@ -207,7 +207,7 @@ task<bool> run_step(setup_step step, replay_access session, server_link& link)
     case setup_step::primary_identity: co_return co_await query_primary_run(session, link);
     case setup_step::settings: co_return co_await replay_settings(session, link);
     case setup_step::application_name:
-        co_return co_await run_internal(session, link, application_name_sql(session.client()));
+        co_return co_await run_internal(session, link, application_name_sql(session.client));
     case setup_step::custom_settings: co_await define_custom_settings(session, link); break;
     case setup_step::foreign_statements: {
         internal_messages out{session.home(), link};
@@ -217,7 +217,7 @@ task<bool> run_step(setup_step step, replay_access session, server_link& link)
     }
     case setup_step::deferred_begin: co_return co_await replay_transaction(session, link);
     case setup_step::snapshot:
-        if (co_await run_internal(session, link, "SELECT 1")) session.transaction().note_snapshot();
+        if (co_await run_internal(session, link, "SELECT 1")) session.transaction.note_snapshot();
         co_return !link.is_broken();
     case setup_step::standby_part: co_return co_await join_standby(session, link);
     // These are left to prepare_connection(), which may take another connection or fail the
@@ -238,7 +238,7 @@ constexpr auto all_steps = [] {
 
 /// The fold lets the compiler resolve each switch.
 template <std::size_t... Index>
-bool has_step_due(replay_access session, server_link& link, due from,
+bool has_step_due(session_state& session, server_link& link, due from,
                   std::index_sequence<Index...> /*all*/)
 {
     return ((when_due(all_steps[Index], session, link) >= from) || ...);
@@ -246,9 +246,9 @@ bool has_step_due(replay_access session, server_link& link, due from,
 
 }  // namespace
 
-server_link* ready_connection(replay_access session, int node, bool resets_inline)
+server_link* ready_connection(session_state& session, int node, bool resets_inline)
 {
-    auto* const link = session.lease().connection_to(node);
+    auto* const link = session.lease.connection_to(node);
     const bool is_ready = link && link->ledger.is_idle() && link->cancels_under_way == 0 &&
                           !link->residue.has(residue::late_cancel) &&
                           !has_step_due(session, *link, resets_inline ? due::now : due::as_reset,
@@ -256,20 +256,20 @@ server_link* ready_connection(replay_access session, int node, bool resets_inlin
     return is_ready ? link : nullptr;
 }
 
-bool is_ready_for_pipelining(replay_access session, server_link& link)
+bool is_ready_for_pipelining(session_state& session, server_link& link)
 {
     return std::ranges::none_of(
         all_steps, [&](setup_step step) { return blocks_pipeline(step, session, link); });
 }
 
-task<connection_readiness> replay_state(replay_access session, server_link& link)
+task<connection_readiness> replay_state(session_state& session, server_link& link)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     work.internal.take_error();
     work.refused_setting.clear();
     // Wait for pending internal work, such as a ROLLBACK or a cancel request.
-    const bool serves_request = session.transaction().is_in_request() && link.ledger.awaits_sync();
+    const bool serves_request = session.transaction.is_in_request() && link.ledger.awaits_sync();
     const auto is_free = [&link, serves_request] {
         const bool has_answered = serves_request ? link.ledger.is_settled() : link.ledger.is_idle();
         return has_answered && link.cancels_under_way == 0;
@@ -293,7 +293,7 @@ task<connection_readiness> replay_state(replay_access session, server_link& link
         co_return is_healthy ? connection_readiness::not_shareable : connection_readiness::lost;
     }
     const bool is_usable =
-        link.node() == session.lease().main_node() || (!link.is_broken() && link.ledger.is_idle());
+        link.node() == session.lease.main_node() || (!link.is_broken() && link.ledger.is_idle());
     co_return is_usable ? connection_readiness::ready : connection_readiness::lost;
 }
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <cstdint>
 
@@ -12,15 +12,15 @@ namespace pgtorii::core {
 
 /// Returns the connection to `node` if the request can be sent at once, as almost every one can, or
 /// null. `resets_inline` is the result of may_reset_inline().
-server_link* ready_connection(replay_access session, int node, bool resets_inline = false);
+server_link* ready_connection(session_state& session, int node, bool resets_inline = false);
 
 /// Returns true if the analyzed request may follow others on `link` without awaiting their replies.
-bool is_ready_for_pipelining(replay_access session, server_link& link);
+bool is_ready_for_pipelining(session_state& session, server_link& link);
 
 /// `not_shareable`: the server works, but it cannot join the session's transaction.
 enum class connection_readiness : std::uint8_t { ready, not_shareable, lost };
 
 /// Waits for outstanding replies on `link`, and then runs the steps that are due.
-runtime::task<connection_readiness> replay_state(replay_access session, server_link& link);
+runtime::task<connection_readiness> replay_state(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -84,8 +84,7 @@ task<wait_result> wait_for_subscription(client& client, const subscription& awai
 }
 
 /// Returns the channels of `link`, or none if they cannot be shared.
-task<std::vector<std::string>> read_shareable_channels(internal_query_access session,
-                                                       server_link& link)
+task<std::vector<std::string>> read_shareable_channels(session_state& session, server_link& link)
 {
     const auto result = co_await run_internal(session, link, shareable_channels_sql);
     std::vector<std::string> channels;
@@ -100,24 +99,24 @@ task<std::vector<std::string>> read_shareable_channels(internal_query_access ses
 /// Runs `sql` and sends a marker, a NOTIFY that fixes the point of the handover, in one
 /// transaction. Returns false unless the marker has come back on `link`; otherwise it also waits
 /// for the marker on the listening connection.
-task<bool> send_marker(internal_query_access session, listener_state& listener, server_link& link,
+task<bool> send_marker(session_state& session, listener_state& listener, server_link& link,
                        std::string sql)
 {
     listener.transfer = std::make_unique<channel_transfer>(listener.subscribed->expect_marker());
     sql += listener.transfer->marker_statements();
     if (!co_await run_internal(session, link, sql) || !listener.transfer->has_marker())
         co_return false;
-    co_await wait_for_subscription(session.client(), *listener.subscribed,
+    co_await wait_for_subscription(session.client, *listener.subscribed,
                                    subscription::status::active);
     co_return true;
 }
 
 /// Moves LISTEN to the shared connection. The client gets the notifications of `link` up to a
 /// marker NOTIFY, and the subscription's after it.
-task<bool> switch_to_subscription(state_check_access session, listener_state& listener,
+task<bool> switch_to_subscription(session_state& session, listener_state& listener,
                                   server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const bool is_marked = co_await send_marker(session, listener, link, {});
     const bool is_shared = is_marked && listener.subscribed->take_to_marker();
     const auto sql = is_shared ? "UNLISTEN *" : channel_statement("UNLISTEN", marker_channel());
@@ -127,18 +126,18 @@ task<bool> switch_to_subscription(state_check_access session, listener_state& li
     if (!is_shared) send_notifications(client, received->after_marker());
     if (received->has_gap() || (!is_shared && !is_clean))
         terminate_listener(client, received->has_gap());
-    if (!is_clean) drop_connection(client, session.lease(), session.work(), link);
+    if (!is_clean) drop_connection(client, session.lease, session.work(), link);
     co_return is_shared;
 }
 
 }  // namespace
 
-task<bool> share_channels(state_check_access session, server_link& link)
+task<bool> share_channels(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto* const hub = session.cluster().notifications;
     if (!hub || link.residue.has(residue::login_trigger)) co_return false;
-    auto& listener = session.lease().become_listener();
+    auto& listener = session.lease.become_listener();
     if (listener.is_shared) {
         // A supposed plain read has run LISTEN. Notifications from two connections could not be
         // ordered.
@@ -169,7 +168,7 @@ task<bool> share_channels(state_check_access session, server_link& link)
     co_return false;
 }
 
-bool may_use_channels(analysis_access session)
+bool may_use_channels(session_state& session)
 {
     const auto is_unrelated = [&session](const routing::query_facts_ptr& facts) {
         if (!facts || facts->is_multi()) return false;
@@ -191,11 +190,11 @@ bool may_use_channels(analysis_access session)
 
 /// The client gets the subscription's notifications up to a marker NOTIFY, and those of `link`
 /// after it.
-task<bool> reclaim_channels(state_check_access session, server_link& link)
+task<bool> reclaim_channels(session_state& session, server_link& link)
 {
-    auto& client = session.client();
-    auto& pins = session.pinning();
-    auto& listener = *session.lease().listener();
+    auto& client = session.client;
+    auto& pins = session.pinning;
+    auto& listener = *session.lease.listener();
     auto& subscribed = *listener.subscribed;
     // The pin comes before the first wait, so that a switchover waits for the move.
     const bool was_pinned = pins.is_pinned();
@@ -231,15 +230,15 @@ task<bool> reclaim_channels(state_check_access session, server_link& link)
     co_return true;
 }
 
-void review_listener_pin(pinning_access session)
+void review_listener_pin(session_state& session)
 {
-    auto& listener = *session.lease().listener();
-    auto& pins = session.pinning();
+    auto& listener = *session.lease.listener();
+    auto& pins = session.pinning;
     const auto& cluster = session.cluster();
-    if (listener.is_shared || session.transaction().is_open()) return;
-    if (!pins.is_pinned()) return stop_listening(session.client(), session.lease());
+    if (listener.is_shared || session.transaction.is_open()) return;
+    if (!pins.is_pinned()) return stop_listening(session.client, session.lease);
     const bool is_wanted =
-        session.lease().has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
+        session.lease.has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
     if (listener.is_pin_brief && is_wanted) listener.delay.disarm();
     if (listener.delay.is_armed()) return;
     if (std::exchange(listener.is_check_pending, false)) pins.request_check();

@@ -37,23 +37,22 @@ bool is_signal_request(const client& client, const unit_at_work& work, const uni
 
 }  // namespace
 
-bool take_slot_for_signal(connection_access session, const unit& request)
+bool take_slot_for_signal(session_state& session, const unit& request)
 {
-    auto& lease = session.lease();
-    if (lease.has_slot() || session.transaction().is_open() || lease.listener() ||
-        session.pinning().is_pinned() ||
-        !is_signal_request(session.client(), session.work(), request))
+    auto& lease = session.lease;
+    if (lease.has_slot() || session.transaction.is_open() || lease.listener() ||
+        session.pinning.is_pinned() || !is_signal_request(session.client, session.work(), request))
         return false;
     if (!lease.try_primary_slot()) lease.take_extra_slot();
     return lease.has_primary_slot() || lease.has_extra_slot();
 }
 
-void release_signal_slot(connection_access session)
+void release_signal_slot(session_state& session)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     while (!lease.links.empty())
-        drop_connection(session.client(), lease, session.work(), *lease.links.back());
-    session.pinning().unpin();
+        drop_connection(session.client, lease, session.work(), *lease.links.back());
+    session.pinning.unpin();
     lease.release_pool_slots();
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 // Lets a client cancel or terminate the sessions that fill its pool.
 
@@ -8,8 +8,8 @@ namespace pgtorii::core {
 
 /// Returns true if the request only signals other sessions, and has got a pool slot without
 /// waiting.
-bool take_slot_for_signal(connection_access session, const unit& request);
+bool take_slot_for_signal(session_state& session, const unit& request);
 /// Closes the connection of an extra pool slot after that request.
-void release_signal_slot(connection_access session);
+void release_signal_slot(session_state& session);
 
 }  // namespace pgtorii::core

@@ -14,7 +14,7 @@ using runtime::task;
 
 namespace {
 
-bool is_movable_read(routing_access session, const unit_route& route)
+bool is_movable_read(session_state& session, const unit_route& route)
 {
     // Only the chosen standby is known to accept the role of a SET LOCAL.
     const auto& facts = session.work().facts;
@@ -23,15 +23,15 @@ bool is_movable_read(routing_access session, const unit_route& route)
     return route.choice.target == routing::target::balanced && !is_setting;
 }
 
-void read_from_primary(routing_access session, unit_route& route)
+void read_from_primary(session_state& session, unit_route& route)
 {
     // Later reads of the transaction must neither wait again nor see older data.
-    if (session.transaction().status() != 'I') session.record().tracker.keep_transaction();
+    if (session.transaction.status() != 'I') session.record.tracker.keep_transaction();
     route = resolve(session, {routing::target::primary, routing::reason::no_standby});
 }
 
 /// Returns the other standbys that may serve the read, beginning at a random one.
-std::vector<int> overflow_nodes(routing_access session, const unit_route& route)
+std::vector<int> overflow_nodes(session_state& session, const unit_route& route)
 {
     std::vector<int> nodes;
     if (!is_movable_read(session, route)) return nodes;
@@ -54,9 +54,9 @@ bool is_at_node_limit(const client& client, int node)
 
 /// Takes an unused pool slot of the route's standby, or else of another. Otherwise returns false,
 /// and leaves the route at the standby to wait for.
-task<bool> take_unused_slot(routing_access session, unit_route& route, std::vector<int> nodes)
+task<bool> take_unused_slot(session_state& session, unit_route& route, std::vector<int> nodes)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const int chosen = route.node;
     const bool needs_proof = needs_proof_to_overflow(session);
     nodes.insert(nodes.begin(), chosen);
@@ -75,9 +75,9 @@ task<bool> take_unused_slot(routing_access session, unit_route& route, std::vect
             if (!has_caught_up) continue;
         }
         current_nodes.push_back(node);
-        bool has_slot = session.lease().has_pool_slot_for(node);
+        bool has_slot = session.lease.has_pool_slot_for(node);
         if (!has_slot && !session.cluster().links.account_of(*client.pool, node).has_backlog())
-            has_slot = co_await session.lease().try_standby_slot(node, {});
+            has_slot = co_await session.lease.try_standby_slot(node, {});
         if (has_slot && move_to(node)) co_return true;
     }
     for (const int node : current_nodes) {
@@ -86,11 +86,11 @@ task<bool> take_unused_slot(routing_access session, unit_route& route, std::vect
     co_return false;
 }
 
-task<lease::pool_slot_outcome> take_slot_for_standby(routing_access session, unit_route& route)
+task<lease::pool_slot_outcome> take_slot_for_standby(session_state& session, unit_route& route)
 {
     using enum lease::pool_slot_outcome;
-    auto& lease = session.lease();
-    auto& client = session.client();
+    auto& lease = session.lease;
+    auto& client = session.client;
     // In session pooling the primary's pool slot admits the session, which then never queues again.
     if (!lease.shares_connections()) {
         if (const auto outcome = co_await lease.take_primary_slot(true); outcome != taken)
@@ -124,11 +124,11 @@ task<lease::pool_slot_outcome> take_slot_for_standby(routing_access session, uni
 
 }  // namespace
 
-void avoid_congested_standby(routing_access session, unit_route& route)
+void avoid_congested_standby(session_state& session, unit_route& route)
 {
     const auto& view = *session.cluster().view;
-    if (!session.lease().shares_connections() || !is_movable_read(session, route) ||
-        !view.is_valid(route.node) || session.lease().main_node() != view.primary)
+    if (!session.lease.shares_connections() || !is_movable_read(session, route) ||
+        !view.is_valid(route.node) || session.lease.main_node() != view.primary)
         return;
     const int node = choose_if_congested(session, route.node);
     if (node == view.primary)
@@ -137,13 +137,13 @@ void avoid_congested_standby(routing_access session, unit_route& route)
         route.node = session.work().way.read_node = node;
 }
 
-task<lease::pool_slot_outcome> take_slot(routing_access session, unit_route& route)
+task<lease::pool_slot_outcome> take_slot(session_state& session, unit_route& route)
 {
     // Writes that wait for a primary may hold all of its pool slots, so a read tries a standby.
     if (route.node < 0 && is_read_for_any_standby(route.choice.reason))
         (void)reroute_to_standby(session, route);
-    if (session.lease().budget_of(route.node) == primary_budget)
-        return session.lease().take_primary_slot(true);
+    if (session.lease.budget_of(route.node) == primary_budget)
+        return session.lease.take_primary_slot(true);
     return take_slot_for_standby(session, route);
 }
 

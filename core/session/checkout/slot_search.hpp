@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 // Gets the pool slot for a request, on another server if a standby has none.
 //
@@ -12,8 +12,8 @@ namespace pgtorii::core {
 
 /// May send the first read of a transaction block elsewhere. Such a transaction holds a pool slot
 /// of the primary, so those on one slow standby would soon leave none for writes.
-void avoid_congested_standby(routing_access session, unit_route& route);
+void avoid_congested_standby(session_state& session, unit_route& route);
 /// Waits until the session has a pool slot for the route's node. May change `route`.
-runtime::task<lease::pool_slot_outcome> take_slot(routing_access session, unit_route& route);
+runtime::task<lease::pool_slot_outcome> take_slot(session_state& session, unit_route& route);
 
 }  // namespace pgtorii::core

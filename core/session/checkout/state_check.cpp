@@ -141,7 +141,7 @@ void insert_settings(std::string& value, std::string_view list)
 /// Returns the state query's result for exactly the recorded settings. They are applied on top of
 /// the defaults, in a transaction that is rolled back. Returns nullopt if that fails.
 task<std::optional<std::string>>
-learn_expected_settings(internal_query_access session, server_link& link,
+learn_expected_settings(session_state& session, server_link& link,
                         const session_settings::link_settings_ptr& settings,
                         const std::string& query)
 {
@@ -164,7 +164,7 @@ learn_expected_settings(internal_query_access session, server_link& link,
     if (link.is_broken() || !co_await run_internal(session, link, end)) co_return std::nullopt;
     if (expected)
         session.cluster().expected_settings_cache.learn(
-            expected_settings_key(session.client(), query), *settings, *expected);
+            expected_settings_key(session.client, query), *settings, *expected);
     co_return expected;
 }
 
@@ -177,20 +177,20 @@ bool has_visible_defaults(const client& client)
            });
 }
 
-task<std::optional<std::string>> expected_settings(replay_access session, server_link& link,
+task<std::optional<std::string>> expected_settings(session_state& session, server_link& link,
                                                    const std::string& query, std::string_view found)
 {
-    auto settings = session.record().settings.link_settings();
+    auto settings = session.record.settings.link_settings();
     if (!settings) {
-        const auto user = session.client().user();
+        const auto user = session.client.user();
         auto plain = fmt::format("{0}\x01{0}", user);
         if (found.substr(0, found.find('\x01')) != user ||
-            (found == plain && !has_visible_defaults(session.client())))
+            (found == plain && !has_visible_defaults(session.client)))
             co_return plain;
         settings = std::make_shared<audited_settings::settings>();
     }
     if (const auto* const known = session.cluster().expected_settings_cache.find(
-            expected_settings_key(session.client(), query), *settings))
+            expected_settings_key(session.client, query), *settings))
         co_return *known;
     co_return co_await learn_expected_settings(session, link, settings, query);
 }
@@ -231,22 +231,22 @@ enum class check_result : std::uint8_t {
 
 /// Checks a connection for all kinds of state, and clears residue::unknown_state if it can. The
 /// recorded settings must have been replayed there.
-task<check_result> check_all_state(state_check_access session, server_link& link)
+task<check_result> check_all_state(session_state& session, server_link& link)
 {
     const auto custom = co_await query_custom_settings(session, link);
     if (!custom) co_return check_result::no_answer;
     const bool is_standby = link.residue.has(residue::unknown_state)
                                 ? link.residue.has_unknown_standby_state()
-                                : link.node() != session.lease().main_node();
+                                : link.node() != session.lease.main_node();
     // Assume no unlisted settings on a standby: code that is seen to call set_config() goes to the
     // primary.
     const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
-    const auto query = full_state_query(session.record(), *custom);
+    const auto query = full_state_query(session.record, *custom);
     const auto state = co_await run_state_query(session, link, query);
     if (!state) co_return check_result::no_answer;
     const auto answer = parse_state_report(*state);
     const bool has_tables = answer.found.starts_with("temporary tables");
-    if (!is_standby) session.effects().confirm_temporary(has_tables);
+    if (!is_standby) session.effects.confirm_temporary(has_tables);
     const auto expected = co_await expected_settings(session, link, query, answer.settings);
     link.listed_settings.note_checked(answer.settings == expected);
     if (!expected || answer.settings.empty()) co_return check_result::no_answer;
@@ -256,8 +256,8 @@ task<check_result> check_all_state(state_check_access session, server_link& link
     if (answer.settings != *expected) {
         if (!is_standby || !link.residue.has(residue::unknown_state)) co_return check_result::state;
         for (const auto& each : settings_between(*expected, answer.settings))
-            session.record().settings.adopt(each);
-        if (!session.record().settings.is_certain() || !co_await replay_settings(session, link))
+            session.record.settings.adopt(each);
+        if (!session.record.settings.is_certain() || !co_await replay_settings(session, link))
             co_return check_result::no_answer;
     }
     link.residue.remove(residue::unknown_state);
@@ -266,10 +266,10 @@ task<check_result> check_all_state(state_check_access session, server_link& link
 }
 
 /// Checks only for the kinds of state that the session was pinned for.
-task<check_result> check_pin_causes(replay_access session, server_link& link)
+task<check_result> check_pin_causes(session_state& session, server_link& link)
 {
     const auto state =
-        co_await run_state_query(session, link, state_query(session.pinning().state_kinds(), {}));
+        co_await run_state_query(session, link, state_query(session.pinning.state_kinds(), {}));
     if (!state) co_return check_result::no_answer;
     const auto found = parse_state_report(*state).found;
     if (found == "LISTEN") co_return check_result::channels;
@@ -277,14 +277,14 @@ task<check_result> check_pin_causes(replay_access session, server_link& link)
 }
 
 /// If no connection has unknown state, the recorded settings determine name resolution again.
-void confirm_recorded_state(pinning_access session)
+void confirm_recorded_state(session_state& session)
 {
-    if (has_unknown_state(session.lease(), session.effects())) return;
-    session.effects().confirm_state();
-    if (session.transaction().status() == 'I') session.record().settings.observe_namespace({});
+    if (has_unknown_state(session.lease, session.effects)) return;
+    session.effects.confirm_state();
+    if (session.transaction.status() == 'I') session.record.settings.observe_namespace({});
 }
 
-task<> check_standby(state_check_access session, server_link& link)
+task<> check_standby(session_state& session, server_link& link)
 {
     auto found = check_result::no_answer;
     // Try twice: a recovery conflict or a late cancel request may cancel the check.
@@ -295,32 +295,32 @@ task<> check_standby(state_check_access session, server_link& link)
     }
     if (found < check_result::state) {
         co_await discover_custom_settings(session, link);
-        co_return session.pinning().request_check();
+        co_return session.pinning.request_check();
     }
-    if (!routing::is_unlikely(link.residue.doubt()) && !session.client().is_over()) {
-        session.client().send_fatal(
+    if (!routing::is_unlikely(link.residue.doubt()) && !session.client.is_over()) {
+        session.client.send_fatal(
             {.sqlstate = "57P01",
              .message =
                  fmt::format("could not read the session's state from server {}", link.node()),
              .detail = "A function that ran on that server may have changed settings."});
-        session.client().is_ending = true;
+        session.client.is_ending = true;
     }
-    drop_connection(session.client(), session.lease(), session.work(), link);
+    drop_connection(session.client, session.lease, session.work(), link);
 }
 
 /// Applies the result of a state check on the primary, for a session that keeps its connection.
-task<> apply_primary_result(state_check_access session, server_link& link, check_result found)
+task<> apply_primary_result(session_state& session, server_link& link, check_result found)
 {
-    auto& pinning = session.pinning();
-    auto& tracker = session.record().tracker;
-    const bool is_shared = session.lease().shares_connections();
+    auto& pinning = session.pinning;
+    auto& tracker = session.record.tracker;
+    const bool is_shared = session.lease.shares_connections();
     if (!is_shared && found != check_result::nothing && found != check_result::no_answer &&
         !pinning.has_state())
         pinning.note_state("session state that a function has left", link.node());
     if (found >= check_result::state) {
         using cause = routing::session_tracker::pin_cause;
-        co_return tracker.confirm_pin(
-            session.effects().may_have_temporary() ? cause::temporary_tables : cause::code);
+        co_return tracker.confirm_pin(session.effects.may_have_temporary() ? cause::temporary_tables
+                                                                           : cause::code);
     }
     co_await discover_custom_settings(session, link);
     if (is_shared) co_return;
@@ -332,10 +332,10 @@ task<> apply_primary_result(state_check_access session, server_link& link, check
     }
 }
 
-task<> check_primary(state_check_access session, server_link& link)
+task<> check_primary(session_state& session, server_link& link)
 {
     // Only a checkout can handle the failure of a deferred BEGIN.
-    if (session.transaction().is_deferred()) co_return;
+    if (session.transaction.is_deferred()) co_return;
     auto found = check_result::no_answer;
     if (co_await replay_state(session, link) == connection_readiness::ready)
         found = co_await check_all_state(session, link);
@@ -344,56 +344,55 @@ task<> check_primary(state_check_access session, server_link& link)
 
 /// In session pooling, finds out whether the session could do without its connection to the
 /// primary.
-task<> check_suspected_state(state_check_access session)
+task<> check_suspected_state(session_state& session)
 {
-    auto* const link = session.lease().connection_to(session.pinning().state_node());
+    auto* const link = session.lease.connection_to(session.pinning.state_node());
     if (!link) co_return;
     auto found = check_result::no_answer;
-    if (link->settings_version == session.record().settings.version())
+    if (link->settings_version == session.record.settings.version())
         found = co_await check_all_state(session, *link);
     else if (co_await replay_settings(session, *link))
         found = co_await check_all_state(session, *link);
     co_await apply_primary_result(session, *link, found);
-    show_read_pin(session.client(), session.record(), session.pinning());
+    show_read_pin(session.client, session.record, session.pinning);
     confirm_recorded_state(session);
 }
 
 /// In session pooling, known state is looked for again only if the answer has been prefetched.
-bool is_check_worthwhile(inspection_access session)
+bool is_check_worthwhile(const session_state& session)
 {
-    if (session.lease().shares_connections()) return true;
-    return !session.lease().is_exclusive && !session.record().tracker.is_pinned_for_certain() &&
-           (!session.pinning().has_state() || !session.work().prefetched.empty());
+    if (session.lease.shares_connections()) return true;
+    return !session.lease.is_exclusive && !session.record.tracker.is_pinned_for_certain() &&
+           (!session.pinning.has_state() || !session.work().prefetched.empty());
 }
 
 }  // namespace
 
-bool is_state_check_due(inspection_access session)
+bool is_state_check_due(const session_state& session)
 {
-    auto& lease = session.lease();
-    return session.pinning().is_check_due() && is_check_worthwhile(session) &&
-           !lease.links.empty() && !session.transaction().is_open() &&
-           !session.stream().drops_until_sync() &&
-           !has_long_statement(session.pinning(), session.record()) &&
+    auto& lease = session.lease;
+    return session.pinning.is_check_due() && is_check_worthwhile(session) && !lease.links.empty() &&
+           !session.transaction.is_open() && !session.stream.drops_until_sync() &&
+           !has_long_statement(session.pinning, session.record) &&
            std::ranges::all_of(lease.links, [](const auto& link) {
                return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
            });
 }
 
-state_prefetch due_state_queries(state_check_access session, const server_link& link)
+state_prefetch due_state_queries(session_state& session, const server_link& link)
 {
-    auto& record = session.record();
-    const auto& pinning = session.pinning();
+    auto& record = session.record;
+    const auto& pinning = session.pinning;
     const bool is_wanted =
-        session.lease().shares_connections()
-            ? pinning.is_check_due() && !session.effects().ddl_series.is_under_way() &&
+        session.lease.shares_connections()
+            ? pinning.is_check_due() && !session.effects.ddl_series.is_under_way() &&
                   (pinning.state_kinds() & pinning::anything) != 0
             : link.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
-    const bool is_due =
-        is_wanted && !is_pinned_by_temp_tables(session.pinning(), session.effects()) &&
-        record.settings.is_certain() && link.settings_version == record.settings.version() &&
-        !has_long_statement(session.pinning(), record);
-    const auto custom = is_due ? session.client().catalog().settings.find(clock::now()) : nullptr;
+    const bool is_due = is_wanted && !is_pinned_by_temp_tables(session.pinning, session.effects) &&
+                        record.settings.is_certain() &&
+                        link.settings_version == record.settings.version() &&
+                        !has_long_statement(session.pinning, record);
+    const auto custom = is_due ? session.client.catalog().settings.find(clock::now()) : nullptr;
     if (!custom) return {};
     using enum listed_settings::source;
     state_prefetch due{.full_query = full_state_query(record, *custom),
@@ -447,18 +446,18 @@ bool expects_more_ddl(client& client, unit_at_work& work)
     return !work.deferral_limit->has_passed();
 }
 
-task<> check_session_state(state_check_access session)
+task<> check_session_state(session_state& session)
 {
-    auto& lease = session.lease();
-    auto& record = session.record();
-    session.pinning().clear_check_request();
+    auto& lease = session.lease;
+    auto& record = session.record;
+    session.pinning.clear_check_request();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
     if (!lease.shares_connections()) co_return co_await check_suspected_state(session);
-    const bool checks_all = (session.pinning().state_kinds() & pinning::anything) != 0;
+    const bool checks_all = (session.pinning.state_kinds() & pinning::anything) != 0;
     // While temporary tables keep the session pinned, the full check is not worth its cost.
     if (auto* const primary = lease.main_connection();
-        primary && checks_all && !session.effects().search_path_may_differ() &&
-        is_pinned_by_temp_tables(session.pinning(), session.effects())) {
+        primary && checks_all && !session.effects.search_path_may_differ() &&
+        is_pinned_by_temp_tables(session.pinning, session.effects)) {
         // The check for catalog changes has just found the temporary tables.
         if (!session.work().prefetched.empty()) co_return;
         const auto state =
@@ -478,7 +477,7 @@ task<> check_session_state(state_check_access session)
         const bool is_untouched = !link.residue.has(residue::pinning_state) &&
                                   !link.residue.has(residue::unknown_state) &&
                                   link.node() != lease.main_node() &&
-                                  link.node() != session.pinning().state_node();
+                                  link.node() != session.pinning.state_node();
         if (is_untouched) continue;
         if (checks_all)
             worst = std::max(worst, co_await check_all_state(session, link));
@@ -491,35 +490,35 @@ task<> check_session_state(state_check_access session)
     for (std::size_t i = 0; i < lease.links.size(); ++i)
         co_await discover_custom_settings(session, *lease.links[i]);
     if (with_channels) {
-        session.pinning().note_state("LISTEN", with_channels->node());
+        session.pinning.note_state("LISTEN", with_channels->node());
         if (!co_await share_channels(session, *with_channels)) co_return;
     }
     for (const auto& each : lease.links) each->residue.remove(residue::pinning_state);
-    session.pinning().unpin();
-    session.pinning().forget_state();
-    session.effects().confirm_temporary(false);
+    session.pinning.unpin();
+    session.pinning.forget_state();
+    session.effects.confirm_temporary(false);
     record.tracker.unpin();
 }
 
-task<> check_standby_state(state_check_access session)
+task<> check_standby_state(session_state& session)
 {
-    auto& lease = session.lease();
-    for (auto i = lease.links.size(); i > 0 && !session.transaction().is_open(); --i) {
+    auto& lease = session.lease;
+    for (auto i = lease.links.size(); i > 0 && !session.transaction.is_open(); --i) {
         auto& link = *lease.links[i - 1];
         if (link.residue.has_unknown_standby_state()) co_await check_standby(session, link);
     }
     confirm_recorded_state(session);
 }
 
-task<> check_state_for_request(state_check_access session, const unit_route& route)
+task<> check_state_for_request(session_state& session, const unit_route& route)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     session.work().way.has_checked_state = true;
     co_await check_standby_state(session);
-    if (session.client().is_over()) co_return;
+    if (session.client.is_over()) co_return;
     if (wants_primary_checked(session, route))
         co_await check_primary(session, *lease.main_connection());
-    show_read_pin(session.client(), session.record(), session.pinning());
+    show_read_pin(session.client, session.record, session.pinning);
     confirm_recorded_state(session);
 }
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <span>
 #include <string>
@@ -15,7 +15,7 @@ namespace pgtorii::core {
 // the primary.
 
 /// Returns true if a state check should run now that the client pauses.
-bool is_state_check_due(inspection_access session);
+bool is_state_check_due(const session_state& session);
 /// In session pooling, returns true until the client has paused for a while or a switchover has
 /// begun. The check only lets the session outlive its connection, so a busy one is spared its cost.
 /// Arms a timer.
@@ -32,17 +32,17 @@ struct state_prefetch {
     bool reads_names = false;  ///< One query lists the custom settings.
 };
 /// Returns no queries unless a session state check will run on `link` after the current request.
-state_prefetch due_state_queries(state_check_access session, const server_link& link);
+state_prefetch due_state_queries(session_state& session, const server_link& link);
 /// Saves the rows of the prefetched queries for the session state check.
 void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
-runtime::task<> check_session_state(state_check_access session);
+runtime::task<> check_session_state(session_state& session);
 /// Adds settings that functions have changed on a standby to the session's recorded ones. Ends the
 /// session if the check fails, because it might otherwise go on as another tenant.
-runtime::task<> check_standby_state(state_check_access session);
+runtime::task<> check_standby_state(session_state& session);
 /// Checks the standbys, and the primary if the current request needs that. If the primary has
 /// unrecorded state, only the primary can answer reads.
-runtime::task<> check_state_for_request(state_check_access session, const unit_route& route);
+runtime::task<> check_state_for_request(session_state& session, const unit_route& route);
 
 }  // namespace pgtorii::core

@@ -39,19 +39,19 @@ bool lacks_application_name_after(const client& client, const server_link& link,
 
 /// Runs the statements and the rest of the session's setup in one round trip. Each is a Query of
 /// its own, because it may change how the server reads the next.
-task<bool> replay_in_one_batch(replay_access session, server_link& link,
+task<bool> replay_in_one_batch(session_state& session, server_link& link,
                                const std::vector<std::string>& statements)
 {
     auto& home = session.home();
-    const auto& names = session.record().custom_names;
+    const auto& names = session.record.custom_names;
     const bool is_idle = link.status == 'I';
     const auto defining = is_idle ? link.custom_names.statement_for(names) : std::string{};
     const bool asks_isolation = is_idle && link.isolation == link_isolation::unknown &&
-                                link.node() != session.lease().main_node();
+                                link.node() != session.lease.main_node();
     link.is_corked = true;
     for (const auto& each : statements) send_internal_query(home, link, each);
-    if (lacks_application_name_after(session.client(), link, statements))
-        send_internal_query(home, link, application_name_sql(session.client()));
+    if (lacks_application_name_after(session.client, link, statements))
+        send_internal_query(home, link, application_name_sql(session.client));
     if (!defining.empty()) send_internal_query(home, link, defining);
     if (asks_isolation) send_internal_query(home, link, isolation_query);
     link.is_corked = false;
@@ -63,9 +63,9 @@ task<bool> replay_in_one_batch(replay_access session, server_link& link,
 
 /// After a failure, starts from the defaults and awaits each statement, to find the one that the
 /// server refuses. There is none if the cause was a setting of the previous session.
-task<bool> replay_one_by_one(replay_access session, server_link& link, bool discards_all)
+task<bool> replay_one_by_one(session_state& session, server_link& link, bool discards_all)
 {
-    auto& settings = session.record().settings;
+    auto& settings = session.record.settings;
     link.settings = session_settings::with_unknown(link.settings);
     // The reset would destroy state that is not recorded.
     if (link.is_broken() || link.status != 'I' || !settings.is_certain() ||
@@ -84,7 +84,7 @@ task<bool> replay_one_by_one(replay_access session, server_link& link, bool disc
 
 }  // namespace
 
-task<bool> learn_isolation(internal_query_access session, server_link& link)
+task<bool> learn_isolation(session_state& session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
     if (link.residue.has(residue::read_transaction)) co_return true;
@@ -98,9 +98,9 @@ std::string application_name_sql(const client& client)
     return "SET application_name TO " + quote_literal(client.application_name());
 }
 
-task<bool> replay_settings(replay_access session, server_link& link)
+task<bool> replay_settings(session_state& session, server_link& link)
 {
-    auto& record = session.record();
+    auto& record = session.record;
     const auto wanted = record.settings.version();
     const auto settings = record.settings.link_settings();
     const bool needs_full_comparison =

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <string>
 
@@ -18,8 +18,8 @@ inline bool lacks_application_name(const client& client, const server_link& link
 std::string application_name_sql(const client& client);
 /// Queries a standby's default isolation level, once for each connection and set of settings.
 /// Returns false if the query fails.
-runtime::task<bool> learn_isolation(internal_query_access session, server_link& link);
+runtime::task<bool> learn_isolation(session_state& session, server_link& link);
 /// Replays the session's settings. Must complete before any message of the client is sent.
-runtime::task<bool> replay_settings(replay_access session, server_link& link);
+runtime::task<bool> replay_settings(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

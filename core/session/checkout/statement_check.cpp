@@ -24,12 +24,12 @@ std::string is_unchanged_sql(const prepared_statement& statement)
 
 }  // namespace
 
-runtime::task<bool> check_sql_statements(state_check_access session, server_link& link)
+runtime::task<bool> check_sql_statements(session_state& session, server_link& link)
 {
     constexpr std::size_t checked_count_max = 100;  // PostgreSQL's limit on function arguments
     std::vector<std::string> names;
     std::string tests;
-    session.record().prepared.for_each_named([&](const prepared_ptr& each) {
+    session.record.prepared.for_each_named([&](const prepared_ptr& each) {
         if (!each->is_sql || !is_ascii_sql(each->name) || names.size() == checked_count_max) return;
         const auto entry = link.statements.find(each->name);
         if (entry == link.statements.end() || entry->second.id != each->id) return;
@@ -45,7 +45,7 @@ runtime::task<bool> check_sql_statements(state_check_access session, server_link
     if (!result || answer.size() != names.size()) co_return false;
     for (std::size_t i = 0; i < names.size(); ++i) {
         if (answer[i] == 'f')
-            forget_statements(session.record(), session.lease(), session.work(), link, names[i]);
+            forget_statements(session.record, session.lease, session.work(), link, names[i]);
     }
     co_return true;
 }

@@ -73,13 +73,13 @@ const prepared_statement* find_unverified_result_type(session_record& record,
 
 /// Returns true if the request can still be sent after `statement` could not be prepared, and owes
 /// the client the results of other statements before the error.
-bool may_fail_in_request(failure_access session, const prepared_statement& statement)
+bool may_fail_in_request(session_state& session, const prepared_statement& statement)
 {
     const auto& items = session.work().items;
     const auto first = std::ranges::find_if(items, [&statement](const request_message& item) {
         return item.type == 'E' || (item.statement && item.statement->id == statement.id);
     });
-    return session.transaction().status() == 'I' && !session.transaction().is_in_request() &&
+    return session.transaction.status() == 'I' && !session.transaction.is_in_request() &&
            !statement.name.empty() && first != items.end() && first->type == 'E' &&
            (!first->statement || first->statement->id != statement.id);
 }
@@ -99,25 +99,24 @@ void prepare_by_name(session_home& home, session_record& record, const transacti
 
 /// Sends the client the error of a statement that could not be prepared again, and fails its
 /// transaction as a server's error would.
-task<> report_replay_failure(failure_access session)
+task<> report_replay_failure(session_state& session)
 {
     if (const auto* const failure = session.work().internal.last_error()) {
         auto error = *failure;
         error.severity = "ERROR";
-        session.client().send_error(error);
+        session.client.send_error(error);
     }
     co_await fail_after_local_error(session);
 }
 
 /// Sends an internal Parse and Describe for a statement.
-void prepare_and_describe(analysis_access session, server_link& link,
+void prepare_and_describe(session_state& session, server_link& link,
                           const prepared_statement& wanted)
 {
     const auto& name = wanted.link_name();
     internal_messages out{session.home(), link};
     if (!name.empty() && link.statements.contains(name)) out.drop_statement(name);
-    const auto switching =
-        settings_switch_for(session.record(), session.transaction(), link, wanted);
+    const auto switching = settings_switch_for(session.record, session.transaction, link, wanted);
     out.run_each(switching.apply).parse(name, wanted.text, wanted.parameter_types());
     out.describe_statement(name).run_each(switching.restore).sync().send();
 }
@@ -125,11 +124,11 @@ void prepare_and_describe(analysis_access session, server_link& link,
 /// A failed transaction cannot prepare what `ROLLBACK; EXECUTE p` needs. Returns a command that
 /// ends the failure and leaves the first statement of such a Query the same effect, or an empty
 /// string.
-std::string recovery_for(analysis_access session, server_link& link)
+std::string recovery_for(session_state& session, server_link& link)
 {
     const auto& facts = session.work().facts;
     if (link.status != 'E' || !facts || !facts->is_multi() || !session.work().items.empty() ||
-        !lacks_statements(session.record(), session.work(), link))
+        !lacks_statements(session.record, session.work(), link))
         return {};
     const auto& first = facts->first();
     if (ends_transaction(first)) return "ROLLBACK AND CHAIN";
@@ -139,7 +138,7 @@ std::string recovery_for(analysis_access session, server_link& link)
 }
 
 /// Prepares a statement under the name of one that is not needed itself, or cannot be prepared.
-task<> prepare_placeholder(failure_access session, server_link& link, std::string name,
+task<> prepare_placeholder(session_state& session, server_link& link, std::string name,
                            std::string sql)
 {
     internal_messages{session.home(), link}.parse(name, sql).sync().send();
@@ -161,18 +160,18 @@ bool executes(const routing::query_facts& text, const std::string& name)
     });
 }
 
-task<bool> prepare_missing(failure_access session, server_link& link)
+task<bool> prepare_missing(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto facts = session.work().facts;
     const bool is_single = facts && !facts->is_multi();
     const bool is_execute = is_single && facts->first().kind == statement_kind::execute;
     const bool only_names = is_single && needs_only_name(*facts);
     const auto needed = session.work().needed_statements;
     const bool are_listed = is_single && facts->first().lists_statements;
-    const bool replays_all = must_replay_all(session.record(), link, needed, are_listed);
+    const bool replays_all = must_replay_all(session.record, link, needed, are_listed);
     for (const auto& each : needed) {
-        if (!replays_all && !lacks_statement(session.record(), link, *each, each->name)) continue;
+        if (!replays_all && !lacks_statement(session.record, link, *each, each->name)) continue;
         internal_messages{session.home(), link}.drop_statement(each->name).send();
         if (only_names) {
             // The real statement may no longer be valid.
@@ -184,7 +183,7 @@ task<bool> prepare_missing(failure_access session, server_link& link)
         // client's transaction.
         const bool is_run = is_execute && each->name == facts->first().name;
         const bool is_guarded = link.status == 'T' && !is_run;
-        prepare_by_name(session.home(), session.record(), session.transaction(), link, *each,
+        prepare_by_name(session.home(), session.record, session.transaction, link, *each,
                         is_guarded);
         const auto prepared = co_await finish_internal(session, link);
         if (client.is_over() || link.is_broken()) co_return true;
@@ -198,7 +197,7 @@ task<bool> prepare_missing(failure_access session, server_link& link)
         if (is_guarded) {
             (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
             if (client.is_over() || link.is_broken()) co_return true;
-        } else if (is_run && session.transaction().status() != 'E' && error) {
+        } else if (is_run && session.transaction.status() != 'E' && error) {
             co_await report_replay_failure(session);
             co_return false;
         }
@@ -213,7 +212,7 @@ task<bool> prepare_missing(failure_access session, server_link& link)
 
 }  // namespace
 
-task<bool> replay_statements(failure_access session, server_link& link)
+task<bool> replay_statements(session_state& session, server_link& link)
 {
     const auto recovery = recovery_for(session, link);
     if (!recovery.empty()) {
@@ -223,12 +222,12 @@ task<bool> replay_statements(failure_access session, server_link& link)
         session.work().internal.report_parameters(false);
         if (!has_recovered) co_return true;
         if (const auto& first = session.work().facts->first(); ends_transaction(first))
-            session.record().settings.rolled_back();
+            session.record.settings.rolled_back();
         else
-            session.record().settings.completed(first, recovery, true);
+            session.record.settings.completed(first, recovery, true);
     }
     const bool is_served = co_await prepare_missing(session, link);
-    if (!recovery.empty() && !link.is_broken() && !session.client().is_over()) {
+    if (!recovery.empty() && !link.is_broken() && !session.client.is_over()) {
         (void)co_await run_internal(session, link,
                                     R"(ROLLBACK TO "pgtorii: the transaction has failed before")");
         if (link.status != 'E') link.residue.add(residue::broken);
@@ -236,12 +235,12 @@ task<bool> replay_statements(failure_access session, server_link& link)
     co_return is_served;
 }
 
-task<bool> describe_sql_statements(state_check_access session)
+task<bool> describe_sql_statements(session_state& session)
 {
-    const auto statements = session.record().prepared.take_undescribed();
+    const auto statements = session.record.prepared.take_undescribed();
     // The connection that ran PREPARE is still held, and has the types that it chose.
     for (const auto& statement : statements) {
-        const auto& links = session.lease().links;
+        const auto& links = session.lease.links;
         const auto holder = std::ranges::find_if(links, [&statement](const auto& link) {
             const auto entry = link->statements.find(statement->name);
             return !link->is_broken() && entry != link->statements.end() &&
@@ -257,26 +256,26 @@ task<bool> describe_sql_statements(state_check_access session)
     co_return true;
 }
 
-bool must_check_result_type(analysis_access session, const unit& request, server_link& link)
+bool must_check_result_type(session_state& session, const unit& request, server_link& link)
 {
     if (request.type != unit::kind::extended) return false;
     const auto is_from_elsewhere = [&link](const request_message& item) {
         return item.type == 'B' && item.statement && item.statement->shape != 0 &&
                item.statement->described_on != link.connected_at;
     };
-    return (session.lease().shares_connections() ||
+    return (session.lease.shares_connections() ||
             std::ranges::any_of(session.work().items, is_from_elsewhere)) &&
-           session.transaction().status() != 'E' &&
-           find_unverified_result_type(session.record(), session.work(), link) != nullptr;
+           session.transaction.status() != 'E' &&
+           find_unverified_result_type(session.record, session.work(), link) != nullptr;
 }
 
-task<bool> replay_and_describe(failure_access session, server_link& link)
+task<bool> replay_and_describe(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     statement_id_list renewed;
     statement_id_list failed;
-    while (const auto* const wanted = find_unverified_result_type(session.record(), session.work(),
-                                                                  link, renewed, failed)) {
+    while (const auto* const wanted =
+               find_unverified_result_type(session.record, session.work(), link, renewed, failed)) {
         // Another session may have prepared the statement before the table changed, so prepare it
         // again once before reporting an error.
         const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();

@@ -123,16 +123,16 @@ const std::string* stale_name(const server_link& link, const request_message& it
 
 /// Prepares a missing statement just before the message that needs it. The replies are discarded,
 /// but the client receives an error (such as a dropped table) as if its own Parse had failed.
-void replay_statement(analysis_access session, server_link& link,
+void replay_statement(session_state& session, server_link& link,
                       const prepared_statement& statement)
 {
     internal_messages out{session.home(), link};
     const auto& name = statement.link_name();
-    const bool begins_transaction = session.transaction().status() == 'I' &&
+    const bool begins_transaction = session.transaction.status() == 'I' &&
                                     !link.ledger.awaits_sync() && !session.work().pipeline;
     if (!name.empty() && link.statements.contains(name)) out.close_statement(name);
     const auto switching =
-        settings_switch_for(session.record(), session.transaction(), link, statement);
+        settings_switch_for(session.record, session.transaction, link, statement);
     out.to(consumer::replay).run_each(switching.apply);
     out.parse(name, statement.text, statement.parameter_types(),
               session.work().parses.add(std::make_shared<prepared_statement>(statement)));
@@ -152,7 +152,7 @@ void replay_statement(analysis_access session, server_link& link,
 }
 
 /// Makes the statement or portal that the message names on `link` match the session's.
-void synchronize_object(analysis_access session, server_link& link, const request_message& item)
+void synchronize_object(session_state& session, server_link& link, const request_message& item)
 {
     auto& home = session.home();
     if (item.is_lost_portal) {
@@ -162,7 +162,7 @@ void synchronize_object(analysis_access session, server_link& link, const reques
     } else if (const auto* const name = stale_name(link, item)) {
         internal_messages{home, link}.drop_statement(*name).send();
     } else if (item.extra().conflict) {
-        replay_statement(session, link, placeholder_for(session.record(), *item.extra().conflict));
+        replay_statement(session, link, placeholder_for(session.record, *item.extra().conflict));
     } else {
         replay_statement(session, link, *item.statement);
     }
@@ -299,7 +299,7 @@ void close_dropped_statements(session_home& home, const session_record& record, 
     if (is_closed && needs_sync) internal_messages{home, link}.sync().send();
 }
 
-bool prepare_for_message(pinning_access session, server_link& link, const request_message& item,
+bool prepare_for_message(session_state& session, server_link& link, const request_message& item,
                          std::span<const std::byte> before)
 {
     bool is_written = false;
@@ -314,25 +314,25 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
         // before its Bind.
         const bool uses_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
         if (!uses_portal) {
-            for (const auto& name : foreign_statements(session.record(), session.lease(),
-                                                       session.work(), link, *facts)) {
+            for (const auto& name :
+                 foreign_statements(session.record, session.lease, session.work(), link, *facts)) {
                 write_before();
                 internal_messages{session.home(), link}.drop_statement(name).send();
             }
         }
         if (names_statements(item)) {
             write_before();
-            replay_named(session.home(), session.record(), session.transaction(), link, item);
+            replay_named(session.home(), session.record, session.transaction, link, item);
         }
-        if (item.type == 'E' && session.transaction().has_unreported_loss() &&
-            commits(facts->first()) && !session.record().tracker.unit_ends_transaction()) {
+        if (item.type == 'E' && session.transaction.has_unreported_loss() &&
+            commits(facts->first()) && !session.record.tracker.unit_ends_transaction()) {
             write_before();
             // After this error the server skips the COMMIT and the rest of its request.
             internal_messages out{session.home(), link, consumer::lost_commit};
             out.run("ROLLBACK").run("pgtorii: the transaction of this COMMIT was lost").send();
         }
-        if (item.type == 'E' && link.node() == session.lease().main_node() &&
-            needs_earlier_snapshot(session.record(), session.transaction(), *facts)) {
+        if (item.type == 'E' && link.node() == session.lease.main_node() &&
+            needs_earlier_snapshot(session.record, session.transaction, *facts)) {
             write_before();
             take_snapshot_in_request(session.home(), link);
         }
@@ -347,7 +347,7 @@ bool prepare_for_message(pinning_access session, server_link& link, const reques
             }
         }
     }
-    if (needs_statement(session.record(), link, item) || stale_name(link, item) ||
+    if (needs_statement(session.record, link, item) || stale_name(link, item) ||
         item.is_lost_portal) {
         write_before();
         synchronize_object(session, link, item);

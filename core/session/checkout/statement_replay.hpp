@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -48,7 +48,7 @@ void close_dropped_statements(session_home& home, const session_record& record, 
                               bool needs_sync);
 /// Prepares `link` so that the message behaves as on a dedicated connection. If that takes any
 /// internal message, first sends `before`, the client's preceding bytes, and returns true.
-bool prepare_for_message(pinning_access session, server_link& link, const request_message& item,
+bool prepare_for_message(session_state& session, server_link& link, const request_message& item,
                          std::span<const std::byte> before);
 
 }  // namespace pgtorii::core

@@ -24,17 +24,17 @@ bool needs_keepalive(const session_home& home, const session_record& record,
 }
 
 /// Returns null unless the primary has begun the transaction and can take a message.
-server_link* waiting_primary(connection_access session)
+server_link* waiting_primary(session_state& session)
 {
-    if (session.transaction().status() == 'I' || session.transaction().is_lost()) return nullptr;
-    auto* const link = session.lease().main_connection();
+    if (session.transaction.status() == 'I' || session.transaction.is_lost()) return nullptr;
+    auto* const link = session.lease.main_connection();
     return link && has_sent_begin(*link) && !link->residue.has(residue::lost) &&
                    link->residue.accepts_messages()
                ? link
                : nullptr;
 }
 
-void stop_timeout(connection_access session)
+void stop_timeout(session_state& session)
 {
     auto* const primary = waiting_primary(session);
     if (!primary || std::exchange(session.work().is_timeout_suspended, true)) return;
@@ -43,23 +43,23 @@ void stop_timeout(connection_access session)
 
 }  // namespace
 
-void suspend_idle_timeout(connection_access session)
+void suspend_idle_timeout(session_state& session)
 {
     auto& work = session.work();
     auto& home = session.home();
-    if (session.transaction().is_deferred()) {
+    if (session.transaction.is_deferred()) {
         begin_during_read(session);
     } else if (!work.deferral_limit) {
-        home.loop.arm(work.deferral_limit.emplace(session.client().events, event_deferred),
-                      interval_for(session.record(), session.lease().main_connection()));
+        home.loop.arm(work.deferral_limit.emplace(session.client.events, event_deferred),
+                      interval_for(session.record, session.lease.main_connection()));
     }
     if (!work.deferral_limit || work.deferral_limit->has_passed()) stop_timeout(session);
 }
 
-void suspend_short_timeout(connection_access session)
+void suspend_short_timeout(session_state& session)
 {
-    if (interval_for(session.record(), session.lease().main_connection()).count() == 0 &&
-        !session.transaction().is_in_request())
+    if (interval_for(session.record, session.lease.main_connection()).count() == 0 &&
+        !session.transaction.is_in_request())
         stop_timeout(session);
 }
 
@@ -68,15 +68,15 @@ void suspend_session_timeout(session_home& home, const session_record& record, s
     if (needs_keepalive(home, record, primary)) internal_messages{home, primary}.flush().send();
 }
 
-void restart_idle_timeout(connection_access session)
+void restart_idle_timeout(session_state& session)
 {
     // A client that has left may have sent only a part of a message, which nothing must follow.
-    if (session.transaction().is_in_request() || session.client().is_over()) return;
+    if (session.transaction.is_in_request() || session.client.is_over()) return;
     auto& home = session.home();
-    auto* const primary = session.lease().main_connection();
+    auto* const primary = session.lease.main_connection();
     const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);
-    if (!primary || (!was_suspended && !needs_keepalive(home, session.record(), *primary))) return;
-    const bool is_idle = session.transaction().status() == 'I' && primary->is_at_rest();
+    if (!primary || (!was_suspended && !needs_keepalive(home, session.record, *primary))) return;
+    const bool is_idle = session.transaction.status() == 'I' && primary->is_at_rest();
     if (!is_idle && !waiting_primary(session)) return;
     primary->last_request_at = home.loop.now();
     internal_messages{home, *primary}.sync().send();

@@ -27,8 +27,7 @@ bool stops_resolving(const client& client)
 }
 
 /// Runs an internal query. It also fails at the time limit and at a cancel request.
-task<query_result> query_primary(internal_query_access session, server_link& link,
-                                 std::string_view sql)
+task<query_result> query_primary(session_state& session, server_link& link, std::string_view sql)
 {
     send_internal_query(session.home(), link, sql);
     return collect_result(session, link, interruption::cancel);
@@ -36,7 +35,7 @@ task<query_result> query_primary(internal_query_access session, server_link& lin
 
 /// Queries one primary for the commit's outcome. The result `in_progress` means that the caller
 /// should retry.
-task<commit_finding> query_commit_outcome(internal_query_access session, server_link& link,
+task<commit_finding> query_commit_outcome(session_state& session, server_link& link,
                                           primary_run& before)
 {
     const auto& work = session.work();
@@ -73,9 +72,9 @@ task<commit_finding> query_commit_outcome(internal_query_access session, server_
 
 /// Adds the ParameterStatus messages that follow the commit. To learn the values, the settings of
 /// the session and of its transaction are replayed. Returns false if that fails.
-task<bool> add_parameters(replay_access session, server_link& link, protocol::message_buffer& out)
+task<bool> add_parameters(session_state& session, server_link& link, protocol::message_buffer& out)
 {
-    auto& settings = session.record().settings;
+    auto& settings = session.record.settings;
     auto statements = session_settings::statements_between(link.settings, settings.link_settings());
     statements.emplace_back("BEGIN");
     std::ranges::move(settings.transaction_statements(0), std::back_inserter(statements));
@@ -119,7 +118,7 @@ void add_pending_reply(protocol::message_buffer& out, const protocol::reply_ledg
 /// Substitutes `link` for the lost connection, so that the commit has its usual effects on the
 /// session. The recorded state of `link` is invalid afterwards. Returns false if the session cannot
 /// continue.
-task<bool> complete_request(connection_access session, server_link& link,
+task<bool> complete_request(session_state& session, server_link& link,
                             protocol::reply_ledger pending_replies)
 {
     protocol::message_buffer parameters;
@@ -127,8 +126,8 @@ task<bool> complete_request(connection_access session, server_link& link,
                                 co_await add_parameters(session, link, parameters);
     link.skip_bytes = 0;
     link.ledger = std::move(pending_replies);
-    session.transaction().set_node(link.node());
-    session.transaction().note_write();
+    session.transaction.set_node(link.node());
+    session.transaction.note_write();
     while (link.ledger.size() > 0) {
         protocol::message_buffer reply;
         if (link.ledger.size() == 1) reply.raw(parameters.take());
@@ -137,18 +136,18 @@ task<bool> complete_request(connection_access session, server_link& link,
     }
     if (session.work().now.awaits_catalog_check()) {
         session.work().now.begin_catalog_check();
-        session.cluster().note_possible_ddl(session.client().catalog());
+        session.cluster().note_possible_ddl(session.client.catalog());
         session.home().replies.ready_for_query('I');
-        session.client().send_replies();
+        session.client.send_replies();
     }
     co_return has_parameters;
 }
 
-task<commit_finding> resolve_on_primary(connection_access session, primary_run before,
+task<commit_finding> resolve_on_primary(session_state& session, primary_run before,
                                         protocol::reply_ledger pending_replies)
 {
-    auto& client = session.client();
-    auto& lease = session.lease();
+    auto& client = session.client;
+    auto& lease = session.lease;
     const scoped_timeout timeout{client, client.settings->failover_hold_timeout};
     commit_finding found{commit_outcome::in_progress,
                          "No primary server was available before the wait ended."};
@@ -192,7 +191,7 @@ lost_commit::lost_commit(const server_link& link, clock::time_point lost_at)
     run->seen_at += std::chrono::duration_cast<primary_run::time>(lost_at - link.run_seen_at);
 }
 
-task<commit_finding> resolve_commit(connection_access session, lost_commit lost)
+task<commit_finding> resolve_commit(session_state& session, lost_commit lost)
 {
     const auto& work = session.work();
     const bool has_completed = work.now.has_ended_transaction;
@@ -212,7 +211,7 @@ task<commit_finding> resolve_commit(connection_access session, lost_commit lost)
     const auto index = static_cast<std::size_t>(found.outcome);
     const auto xid = work.commit.mark().xid;
     session.home().figures.interrupted_commits.at(index).add();
-    session.client().write_log(
+    session.client.write_log(
         config::message_level::log,
         {.message =
              fmt::format("connection to server {} was lost during a commit: {} {}", lost.node,

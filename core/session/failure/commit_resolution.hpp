@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <optional>
 
@@ -19,6 +19,6 @@ struct lost_commit {
 
 /// Finds the outcome of the current request's commit, within failover_hold_timeout. If it was
 /// committed, the request is completed as the lost server would have completed it.
-runtime::task<commit_finding> resolve_commit(connection_access session, lost_commit lost);
+runtime::task<commit_finding> resolve_commit(session_state& session, lost_commit lost);
 
 }  // namespace pgtorii::core

@@ -24,34 +24,34 @@ using runtime::task;
 namespace {
 
 /// Clears all state of a transaction that no longer exists on the primary.
-void forget_transaction(failure_access session)
+void forget_transaction(session_state& session)
 {
-    session.record().tracker.lost_transaction();
-    session.record().settings.rolled_back();
+    session.record.tracker.lost_transaction();
+    session.record.settings.rolled_back();
     session.work().portals.close_all();
-    for (const auto& each : session.lease().links) {
+    for (const auto& each : session.lease.links) {
         if (each->residue.has(residue::read_transaction))
             roll_back_on_standby(session.home(), *each);
     }
-    session.transaction().forget();
-    end_writes(session.client(), session.effects(), session.caching());
-    if (!session.pinning().is_permanent()) session.pinning().unpin();
+    session.transaction.forget();
+    end_writes(session.client, session.effects, session.caching);
+    if (!session.pinning.is_permanent()) session.pinning.unpin();
 }
 
 /// Aborts the transaction on the primary after it has failed on a standby. The primary then rejects
 /// further statements and answers COMMIT with ROLLBACK, so a transaction that the client saw fail
 /// cannot commit.
-task<bool> fail_transaction(replay_access session)
+task<bool> fail_transaction(session_state& session)
 {
-    auto* const primary = session.lease().main_connection();
+    auto* const primary = session.lease.main_connection();
     if (!primary) co_return true;
-    if (session.work().now.take_failure_on_main() && session.transaction().status() == 'I') {
+    if (session.work().now.take_failure_on_main() && session.transaction.status() == 'I') {
         // The error was already provoked before the Sync. ReadyForQuery shows whether the request
         // had a BEGIN.
         (void)co_await finish_internal(session, *primary);
         co_return !primary->is_broken();
     }
-    if (session.transaction().is_deferred() && !co_await replay_transaction(session, *primary)) {
+    if (session.transaction.is_deferred() && !co_await replay_transaction(session, *primary)) {
         primary->residue.add(residue::broken);
         co_return false;
     }
@@ -73,7 +73,7 @@ bool is_answered_already(const client& client, const client_stream& stream,
 }
 
 /// Sends the client the result of a request whose connection is lost, without ReadyForQuery.
-void end_lost_request(refusal_access session, const loss_situation& situation,
+void end_lost_request(session_state& session, const loss_situation& situation,
                       const protocol::pg_error& error)
 {
     auto& work = session.work();
@@ -82,8 +82,8 @@ void end_lost_request(refusal_access session, const loss_situation& situation,
     if (end && end->kind == statement_kind::rollback)
         session.home().replies.command_complete("ROLLBACK");
     else if (!work.now.has_failed())
-        session.client().add_error(error);
-    session.client().send_replies();
+        session.client.add_error(error);
+    session.client.send_replies();
     work.now.fail();
     roll_back_open_segments(session);
 }
@@ -101,12 +101,12 @@ bool is_changing_settings(const unit_at_work& work)
 }
 
 /// Discards the input that remains of the request, and ends the request.
-void discard_rest_of_request(input_access session)
+void discard_rest_of_request(session_state& session)
 {
     auto& work = session.work();
-    session.stream().drop_rest();
+    session.stream.drop_rest();
     const bool has_rest = work.now.stop_sending();
-    if (has_rest && !work.now.is_query()) return session.stream().drop_until_sync();
+    if (has_rest && !work.now.is_query()) return session.stream.drop_until_sync();
     send_ready(session);
 }
 
@@ -145,71 +145,71 @@ task<bool> is_gone_after_probe(client& client, lease& lease, int node)
     co_return was_absent.value_or(false);
 }
 
-bool ends_for_new_primary(refusal_access session, int node)
+bool ends_for_new_primary(session_state& session, int node)
 {
-    const int former = session.pinning().state_node();
-    if (former < 0 || node < 0 || node == former || node != session.lease().main_node() ||
+    const int former = session.pinning.state_node();
+    if (former < 0 || node < 0 || node == former || node != session.lease.main_node() ||
         !has_unmovable_state(session)) [[likely]]
         return false;
-    session.client().send_fatal(
+    session.client.send_fatal(
         {.sqlstate = "57P01",
          .message = "terminating connection because another server has become the primary",
          .detail = fmt::format(
              "Session state (temporary tables, LISTEN, prepared statements, advisory locks) was on "
              "server {}.",
              former)});
-    session.client().is_ending = true;
+    session.client.is_ending = true;
     return true;
 }
 
-void lose_transaction(failure_access session, std::optional<int> unreported)
+void lose_transaction(session_state& session, std::optional<int> unreported)
 {
-    session.transaction().lose(unreported);
+    session.transaction.lose(unreported);
     forget_transaction(session);
 }
 
-void lose_idle_transaction(connection_access session, server_link& link)
+void lose_idle_transaction(session_state& session, server_link& link)
 {
     const int node = link.node();
     const bool moves = may_move_transaction(session) && !link.ledger.is_skipping() &&
-                       !session.record().tracker.unit_is_at_work();
-    drop_connection(session.client(), session.lease(), session.work(), link);
+                       !session.record.tracker.unit_is_at_work();
+    drop_connection(session.client, session.lease, session.work(), link);
     if (moves)
         displace_transaction(session, node);
     else
         lose_transaction(session, node);
 }
 
-task<bool> ensure_transaction_failed(failure_access session)
+task<bool> ensure_transaction_failed(session_state& session)
 {
     // The primary has neither the transaction nor the settings that it would begin with, and needs
     // neither.
-    if (const auto* const unused = session.lease().main_connection();
-        unused && session.transaction().is_deferred() &&
-        lacks_settings(session.record(), session.lease(), *unused)) {
+    if (const auto* const unused = session.lease.main_connection();
+        unused && session.transaction.is_deferred() &&
+        lacks_settings(session.record, session.lease, *unused)) {
         lose_transaction(session);
-        (void)session.transaction().take_end();
+        (void)session.transaction.take_end();
         co_return true;
     }
     if (co_await fail_transaction(session)) co_return true;
-    auto* const primary = session.lease().main_connection();
-    if (session.client().is_over() || session.transaction().status() == 'I' ||
+    auto* const primary = session.lease.main_connection();
+    if (session.client.is_over() || session.transaction.status() == 'I' ||
         has_unmovable_state(session) || !primary || !primary->is_broken())
         co_return false;
-    drop_connection(session.client(), session.lease(), session.work(), *primary);
+    drop_connection(session.client, session.lease, session.work(), *primary);
     lose_transaction(session);
     co_return true;
 }
 
-task<> fail_after_local_error(failure_access session)
+task<> fail_after_local_error(session_state& session)
 {
-    if (session.transaction().status() != 'T' || session.transaction().is_lost()) co_return;
+    if (session.transaction.status() != 'T' || session.transaction.is_lost()) co_return;
     // The transaction must not move to the next primary as if nothing had failed.
-    if (!session.lease().main_connection()) co_return lose_transaction(session);
+    if (!session.lease.main_connection()) co_return lose_transaction(session);
     if (co_await ensure_transaction_failed(session)) {
-        if (!session.transaction().is_lost()) session.record().tracker.ready('E');
+        if (!session.transaction.is_lost()) session.record.tracker.ready('E');
     } else {
-        session.client().is_gone = true;  // the transaction's state is unknown, so disconnect
+        session.client.is_gone = true;  // the transaction's state is unknown, so disconnect
     }
 }
 
@@ -221,16 +221,16 @@ const routing::statement_facts* transaction_end_of_query(const unit_at_work& wor
     return ends_transaction(first) && !first.chain ? &first : nullptr;
 }
 
-task<bool> handle_connection_loss(connection_access session, server_link& link)
+task<bool> handle_connection_loss(session_state& session, server_link& link)
 {
     auto& work = session.work();
-    auto& client = session.client();
-    auto& tracker = session.record().tracker;
-    auto& transaction = session.transaction();
+    auto& client = session.client;
+    auto& tracker = session.record.tracker;
+    auto& transaction = session.transaction;
     const int node = link.node();
     // Use the primary from the start of the request, because it may be marked as down by now.
     const int main = transaction.writing_node();
-    const bool is_main = session.lease().is_exclusive || node == main;
+    const bool is_main = session.lease.is_exclusive || node == main;
     const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
     const bool was_joined = link.residue.has(residue::read_transaction) && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
@@ -238,14 +238,14 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     const bool is_conflict =
         server_error && !is_main &&
         classify_standby_error(server_error->sqlstate) == standby_error::conflict;
-    if (is_conflict) remember_interrupted_fetch(client, session.record(), work);
+    if (is_conflict) remember_interrupted_fetch(client, session.record, work);
     const auto lost_at = session.home().loop.now();
     track_unfinished_writes(session, link);
     bool is_terminated_by_admin = false;
     if (!server_error) {
         session.cluster().request_health_check(node);
     } else if (is_main) {
-        is_terminated_by_admin = !co_await is_gone_after_probe(client, session.lease(), node);
+        is_terminated_by_admin = !co_await is_gone_after_probe(client, session.lease, node);
         if (client.is_over()) co_return false;
     }
     // The warning about a canceled wait for synchronous replication proves a commit, even of a
@@ -265,9 +265,9 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
         situation.may_be_committed |=
             ends ? work.pipeline->has_writes() : is_open && work.pipeline->commits_block();
     // The last statement may have committed, and the session's later reads must see it.
-    if (is_main && transaction.take_write()) session.causal().publish(work.written);
-    const auto state_lost = state_lost_error(session.lease(), session.pinning(), node);
-    if (!ends && is_answered_already(client, session.stream(), work, link)) {
+    if (is_main && transaction.take_write()) session.causal.publish(work.written);
+    const auto state_lost = state_lost_error(session.lease, session.pinning, node);
+    if (!ends && is_answered_already(client, session.stream, work, link)) {
         // The loss of a transaction block is reported at the next statement. Work outside a block
         // has been rolled back, which must be reported before anything else runs.
         if (is_open || !tracker.unit_is_at_work()) {
@@ -276,20 +276,20 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
             if (is_open) {
                 lose_idle_transaction(session, link);
             } else {
-                drop_connection(client, session.lease(), work, link);
+                drop_connection(client, session.lease, work, link);
                 forget_transaction(session);
             }
             co_return true;
         }
         co_await client.wait_until(
             [&] {
-                return client.is_gone || !is_answered_already(client, session.stream(), work, link);
+                return client.is_gone || !is_answered_already(client, session.stream, work, link);
             },
             {.ends_at = interruption::termination});
         if (client.is_over()) co_return false;
     }
     lost_commit lost{link, lost_at};
-    drop_connection(client, session.lease(), work, link);
+    drop_connection(client, session.lease, work, link);
     if (is_cut) co_return false;  // an error cannot follow a partly forwarded message
     if (is_main && tracker.unit_may_commit() && work.commit.is_enabled() &&
         !work.now.has_failed()) {
@@ -304,7 +304,7 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
         situation.may_be_committed = found.outcome == commit_outcome::unknown;
         situation.why_unknown = found.reason;
     }
-    send_results_before_error(client, session.caching(), work);
+    send_results_before_error(client, session.caching, work);
     auto error = error_of_loss(situation, node);
     if (is_conflict) {
         error = rolled_back_error(node);
@@ -319,7 +319,7 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     end_lost_request(session, situation, error);
     if (was_joined) {
         work.now.hold_ready_for_abort();
-        if (work.now.stop_sending()) session.stream().drop_until_sync();
+        if (work.now.stop_sending()) session.stream.drop_until_sync();
         co_return true;
     }
     if (is_open)

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <chrono>
 #include <optional>
@@ -31,18 +31,18 @@ runtime::task<bool> is_gone(client& client, lease& lease, int node);
 runtime::task<bool> is_gone_after_probe(client& client, lease& lease, int node);
 /// Ends the session, and returns true, if `node` is the primary but the session may have state on a
 /// former one. Going on without that state would give wrong answers.
-bool ends_for_new_primary(refusal_access session, int node);
+bool ends_for_new_primary(session_state& session, int node);
 /// Records that the transaction was lost with its server. `unreported` is that node, if the client
 /// has not yet received an error.
-void lose_transaction(failure_access session, std::optional<int> unreported = {});
+void lose_transaction(session_state& session, std::optional<int> unreported = {});
 /// Closes the lost connection of a transaction whose client waits for no answer. The transaction
 /// moves or fails with the next request.
-void lose_idle_transaction(connection_access session, server_link& link);
+void lose_idle_transaction(session_state& session, server_link& link);
 /// Fails the transaction after the client has received an error; a lost one has failed already.
 /// Returns false if the outcome is unknown.
-runtime::task<bool> ensure_transaction_failed(failure_access session);
+runtime::task<bool> ensure_transaction_failed(session_state& session);
 /// Fails the transaction after an error from pgtorii, as an error from a server would.
-runtime::task<> fail_after_local_error(failure_access session);
+runtime::task<> fail_after_local_error(session_state& session);
 /// Returns the current statement if it is alone in its text and only ends a transaction, or null.
 const routing::statement_facts* transaction_end_of_query(const unit_at_work& work);
 /// Returns the request's only statement, in either protocol, if it ends a transaction without AND
@@ -50,6 +50,6 @@ const routing::statement_facts* transaction_end_of_query(const unit_at_work& wor
 const routing::statement_facts* transaction_end_of_request(const unit_at_work& work);
 /// Reports the loss of the request's connection to the client. Returns false if the session is
 /// over.
-runtime::task<bool> handle_connection_loss(connection_access session, server_link& link);
+runtime::task<bool> handle_connection_loss(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -33,10 +33,10 @@ bool is_terminated_by_sql(const unit_at_work& work)
 
 }  // namespace
 
-void skip_request(refusal_access session, const unit& request)
+void skip_request(session_state& session, const unit& request)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     // Close cannot fail on a server, so the client takes the error for that of the Query behind it.
     const bool has_query =
         request.type == unit::kind::query || is_close_before_query(client.input.bytes(), request);
@@ -44,35 +44,35 @@ void skip_request(refusal_access session, const unit& request)
     const auto total =
         has_query ? closes + protocol::peek_header(client.input.bytes().subspan(closes))->total()
                   : request.bytes;
-    if (!client.last_sqlstate().empty()) record_refusal(client, session.record());
+    if (!client.last_sqlstate().empty()) record_refusal(client, session.record);
     // As on a server, the unnamed statement does not survive a Query or a Parse that has failed.
     const bool replaces_statement =
         has_query || std::ranges::any_of(work.items, [](const request_message& item) {
             return item.type == 'P' && item.name_bytes == 0;
         });
     if (replaces_statement && !client.last_sqlstate().empty())
-        session.record().prepared.remove(std::string{});
+        session.record.prepared.remove(std::string{});
     work.portals.close({});
     client.input.consume(request.bytes);
     // After an error a function call, too, is dropped up to the Sync.
     const bool ends_by_call = request.type == unit::kind::extended && !work.items.empty() &&
                               work.items.back().type == 'F';
     if (!has_query && (!request.has_end || ends_by_call)) {
-        session.stream().drop_until_sync();
+        session.stream.drop_until_sync();
         return;
     }
-    session.stream().drop(total - request.bytes);
+    session.stream.drop(total - request.bytes);
     send_ready(session);
 }
 
-void end_request_elsewhere(input_access session, const server_link* at)
+void end_request_elsewhere(session_state& session, const server_link* at)
 {
-    for (const auto& each : session.lease().links) {
+    for (const auto& each : session.lease.links) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
         internal_messages out{session.home(), *each};
         if (session.work().now.has_failed() && !each->ledger.is_skipping()) {
-            if (at && each.get() == session.lease().main_connection() &&
-                session.transaction().status() == 'I')
+            if (at && each.get() == session.lease.main_connection() &&
+                session.transaction.status() == 'I')
                 session.work().now.fail_on_main();
             out.parse({}, "pgtorii: another part of this request has failed");
             each->statements.erase(std::string{});
@@ -81,33 +81,32 @@ void end_request_elsewhere(input_access session, const server_link* at)
     }
 }
 
-void roll_back_open_segments(refusal_access session)
+void roll_back_open_segments(session_state& session)
 {
-    if (session.transaction().status() != 'I') {
+    if (session.transaction.status() != 'I') {
         end_request_elsewhere(session, nullptr);
         return;
     }
-    if (const auto* const primary = session.lease().main_connection();
+    if (const auto* const primary = session.lease.main_connection();
         primary && primary->ledger.awaits_sync() && has_unmovable_state(session)) {
-        session.client().send_fatal(
-            state_lost_error(session.lease(), session.pinning(), primary->node()));
-        session.client().is_ending = true;
+        session.client.send_fatal(
+            state_lost_error(session.lease, session.pinning, primary->node()));
+        session.client.is_ending = true;
     }
-    std::erase_if(session.lease().links,
-                  [](const auto& each) { return each->ledger.awaits_sync(); });
-    session.record().settings.rolled_back();
-    session.record().tracker.lost_transaction();
+    std::erase_if(session.lease.links, [](const auto& each) { return each->ledger.awaits_sync(); });
+    session.record.settings.rolled_back();
+    session.record.tracker.lost_transaction();
     session.work().portals.close_all();
 }
 
-void abandon_request(refusal_access session)
+void abandon_request(session_state& session)
 {
     auto& work = session.work();
     work.now.fail();
     roll_back_open_segments(session);
     work.now.stop_sending();
     work.now.has_commit_mark = false;
-    session.stream().drop_until_sync();
+    session.stream.drop_until_sync();
 }
 
 bool refuses_statements(client& client, const session_record& record)
@@ -142,33 +141,33 @@ protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, 
                                                        state.empty() ? "settings" : state)};
 }
 
-void report_shutdown(refusal_access session)
+void report_shutdown(session_state& session)
 {
-    if (session.lease().has_partial_reply()) return;
+    if (session.lease.has_partial_reply()) return;
     const bool has_queued_writes =
         has_queued(session.work()) && session.work().pipeline->has_writes();
-    const bool is_in_doubt = (session.record().tracker.unit_may_commit() || has_queued_writes) &&
+    const bool is_in_doubt = (session.record.tracker.unit_may_commit() || has_queued_writes) &&
                              !is_terminated_by_sql(session.work());
     auto error = is_in_doubt ? shutting_down_in_doubt : shutting_down;
-    if (const auto reason = session.client().end_reason(); !reason.empty())
+    if (const auto reason = session.client.end_reason(); !reason.empty())
         error.detail.append(error.detail.empty() ? "" : " ").append(reason);
-    session.client().send_fatal(error);
+    session.client.send_fatal(error);
 }
 
-request_outcome refuse_request(refusal_access session, const unit& request)
+request_outcome refuse_request(session_state& session, const unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     end_for_refused_query(session, request);
     bool is_over = is_session_over(session);
-    if (!is_over && session.transaction().status() == 'I') {
+    if (!is_over && session.transaction.status() == 'I') {
         // The request's writes may already be announced in memcached.
-        end_writes(client, session.effects(), session.caching());
+        end_writes(client, session.effects, session.caching);
         is_over = !answer_refusal(session, request, client.unread());
     } else {
         client.send_refusal();
     }
     if (is_over) {
-        record_refusal(client, session.record());
+        record_refusal(client, session.record);
         return request_outcome::session_ended;
     }
     skip_request(session, request);

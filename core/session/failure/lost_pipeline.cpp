@@ -19,11 +19,11 @@ void return_queued_to_input(client& client, unit_at_work& work, server_link& lin
     if (!has_queued(work)) work.pipeline.reset();
 }
 
-void fail_queued(connection_access session)
+void fail_queued(session_state& session)
 {
     using enum request_effect;
-    auto& client = session.client();
-    auto& transaction = session.transaction();
+    auto& client = session.client;
+    auto& transaction = session.transaction;
     const auto lost = std::move(session.work().pipeline);
     std::string messages;  // skip_request() takes them from the input
     for (const auto& each : lost->queued()) messages += each.messages;
@@ -45,7 +45,7 @@ void fail_queued(connection_access session)
             transaction.end_lost();
         client.send_error(error_of_loss(situation, lost->node()));
         skip_request(session, request.framing());
-        if (replaces_unnamed(request.items)) drop_unnamed_objects(session.record(), session.work());
+        if (replaces_unnamed(request.items)) drop_unnamed_objects(session.record, session.work());
     }
 }
 

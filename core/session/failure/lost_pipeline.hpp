@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -9,6 +9,6 @@ namespace pgtorii::core {
 void return_queued_to_input(client& client, unit_at_work& work, server_link& link);
 
 /// Answers each remaining request of a lost connection with an error, and ends the pipeline.
-void fail_queued(connection_access session);
+void fail_queued(session_state& session);
 
 }  // namespace pgtorii::core

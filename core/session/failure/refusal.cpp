@@ -49,7 +49,7 @@ bool is_data_statement(std::string_view sql)
 /// Follows the transaction blocks of a request, and notes what the session would miss without it.
 class refused_work {
 public:
-    explicit refused_work(analysis_access session) : session_(session) {}
+    explicit refused_work(session_state& session) : session_(session) {}
 
     void add(const request_outline::entry& entry)
     {
@@ -89,7 +89,7 @@ private:
             has_needed_commit_ |= is_needed_;
             if (!statement.chain) begin_.reset();
         } else if (statement.kind == execute) {
-            const auto prepared = session_.record().prepared.find(statement.name);
+            const auto prepared = session_.record.prepared.find(statement.name);
             const auto content =
                 prepared && prepared->facts ? routing::content_of(prepared->facts) : nullptr;
             is_needed_ |= content && !concerns_only_rows(content->first());
@@ -107,7 +107,7 @@ private:
                 kind == savepoint || kind == release_savepoint || kind == rollback_to_savepoint);
     }
 
-    analysis_access session_;
+    session_state& session_;
     std::optional<routing::transaction_modes> begin_;
     std::unordered_set<routing::query_facts_ptr> only_prepared_;
     bool is_needed_ = false;
@@ -115,15 +115,15 @@ private:
 };
 
 /// Acknowledges a request that consists of BEGIN. Returns false for any other request.
-bool acknowledge_begin(refusal_access session, const unit& request,
+bool acknowledge_begin(session_state& session, const unit& request,
                        std::span<const std::byte> messages)
 {
     const auto statement = sole_statement_of(messages, session.work(), request);
     if (!statement || statement->facts->first().kind != routing::statement_kind::begin ||
         !is_certain_to_succeed(*statement))
         return false;
-    add_completion(session.home(), session.record(), session.work(), tag_of_begin(*statement));
-    session.client().send_replies();
+    add_completion(session.home(), session.record, session.work(), tag_of_begin(*statement));
+    session.client.send_replies();
     return true;
 }
 
@@ -136,24 +136,24 @@ bool changes_session(const routing::statement_facts& statement)
            statement.calls_set_config || statement.takes_advisory_lock || statement.creates_temp;
 }
 
-void end_for_refused_query(refusal_access session, const unit& request)
+void end_for_refused_query(session_state& session, const unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     if (request.type != unit::kind::extended || !client.has_refusal()) return;
     auto rest = skip_closes(client.unread());
-    if (session.stream().has_inserted_sync() && !rest.empty() && rest.front() == std::byte{'S'})
+    if (session.stream.has_inserted_sync() && !rest.empty() && rest.front() == std::byte{'S'})
         rest = rest.subspan(protocol::frame_header::size);
     if (rest.empty() || rest.front() != std::byte{'Q'}) return;
     client.send_fatal(client.take_refusal());
     client.is_ending = true;
 }
 
-bool answer_refusal(refusal_access session, const unit& request,
+bool answer_refusal(session_state& session, const unit& request,
                     std::span<const std::byte> messages)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     refused_work work{session};
-    request_outline outline{client, session.record(), messages};
+    request_outline outline{client, session.record, messages};
     while (const auto entry = outline.next()) work.add(*entry);
 
     const auto block = work.open_block();
@@ -163,8 +163,8 @@ bool answer_refusal(refusal_access session, const unit& request,
         const bool is_acknowledged =
             client.has_refusal() && acknowledge_begin(session, request, messages);
         if (!is_acknowledged) client.send_refusal();
-        session.record().tracker.begin_failed(*block);
-        session.transaction().begin_failed(!is_acknowledged);
+        session.record.tracker.begin_failed(*block);
+        session.transaction.begin_failed(!is_acknowledged);
         return true;
     }
     // Without a refusal, the client has received an error that a server would have raised too.

@@ -11,17 +11,17 @@ namespace pgtorii::core {
 
 namespace {
 
-bool has_unanswered_writes(connection_access session, const server_link& link)
+bool has_unanswered_writes(session_state& session, const server_link& link)
 {
     return session.work().pipeline->has_writes() ||
-           (!link.ledger.is_idle() && !session.record().tracker.unit_is_read());
+           (!link.ledger.is_idle() && !session.record.tracker.unit_is_read());
 }
 
 /// Keeps the server from starting the requests that it has received. A cancel request ends only
 /// one, and after an orderly close the server could still send its reply and go on with the next.
-runtime::task<> abort_queued(connection_access session, server_link& link)
+runtime::task<> abort_queued(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const bool cancels = client.is_stopped || !has_unanswered_writes(session, link);
     note_unanswered(session, link);
     track_unfinished_writes(session, link);
@@ -29,20 +29,20 @@ runtime::task<> abort_queued(connection_access session, server_link& link)
     constexpr linger reset{.l_onoff = 1, .l_linger = 0};
     (void)::setsockopt(link.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
     link.transport.close();
-    if (cancels && !session.lease().is_dead(link)) session.lease().cancel_now(link);
-    co_await session.lease().wait_for_cancels(link);
-    drop_connection(client, session.lease(), session.work(), link);
+    if (cancels && !session.lease.is_dead(link)) session.lease.cancel_now(link);
+    co_await session.lease.wait_for_cancels(link);
+    drop_connection(client, session.lease, session.work(), link);
 }
 
 }  // namespace
 
-runtime::task<> abandon_pipeline(connection_access session)
+runtime::task<> abandon_pipeline(session_state& session)
 {
     constexpr std::size_t discarded_bytes_max = 256 * 1024;
-    auto& client = session.client();
+    auto& client = session.client;
     auto& work = session.work();
-    auto& transaction = session.transaction();
-    auto* const link = session.lease().connection_to(work.pipeline->node());
+    auto& transaction = session.transaction;
+    auto* const link = session.lease.connection_to(work.pipeline->node());
     if (!link) co_return;
     if (!transaction.is_in_request()) transaction.enter_request(work.pipeline->main_node());
     const auto has_ended = [&] {

@@ -19,15 +19,15 @@ using runtime::task;
 
 namespace {
 
-task<query_result> run_checks(failure_access session, server_link& link,
+task<query_result> run_checks(session_state& session, server_link& link,
                               std::span<const std::string> state_queries)
 {
-    auto& refuses_limit = session.client().catalog().refuses_set_config;
+    auto& refuses_limit = session.client.catalog().refuses_set_config;
     // Prepared checks would have to be closed before the next DO, which could list them.
     const bool follows_do = link.residue.doubt() == routing::doubt::hidden_text &&
-                            !session.effects().ddl_series.is_under_way();
+                            !session.effects.ddl_series.is_under_way();
     check_options options{.limits_lock_waits = !refuses_limit,
-                          .prepares = !follows_do && may_prepare_checks(session.record())};
+                          .prepares = !follows_do && may_prepare_checks(session.record)};
     for (;;) {
 
         send_checks(session.home(), link, state_queries, options);
@@ -48,7 +48,7 @@ task<query_result> run_checks(failure_access session, server_link& link,
 
 /// Asks the server whether the catalog or name resolution has changed. The session state check that
 /// would follow shares its round trip.
-task<std::optional<routing::effect_check>> check_effects(failure_access session, server_link& link)
+task<std::optional<routing::effect_check>> check_effects(session_state& session, server_link& link)
 {
 
     auto state = due_state_queries(session, link);
@@ -75,29 +75,29 @@ bool report_changes(const client& client, const std::optional<routing::effect_ch
 
 }  // namespace
 
-task<> check_catalog(failure_access session, server_link* link)
+task<> check_catalog(session_state& session, server_link* link)
 {
-    auto& effects = session.effects();
+    auto& effects = session.effects;
     session.work().now.begin_catalog_check();
     std::optional<routing::effect_check> check;
     if (link) check = co_await check_effects(session, *link);
     if (check && effects.confirm_search_path()) note_namespace(session, *check);
     if (check) effects.confirm_temporary(check->has_temporary);
-    auto& catalog = session.client().catalog();
+    auto& catalog = session.client.catalog();
     // Only reread the catalog: note_possible_ddl() would look like concurrent DDL to further
     // transactions, and so on without end.
     if (effects.catalog.take_concurrent_ddl())
         catalog.reread(check ? catalog.changes_in(*check) : routing::ddl_scope::database);
     const bool has_changed =
-        effects.catalog.take_unknown_change() && report_changes(session.client(), check);
-    if (auto& tables = session.record().temporary; !check || !check->has_temporary) {
+        effects.catalog.take_unknown_change() && report_changes(session.client, check);
+    if (auto& tables = session.record.temporary; !check || !check->has_temporary) {
         tables.forget();
     } else if (has_changed || !tables.are_listed()) {
         tables.reset();
         tables.add(check->temporary_names, temporary_tables::kind::unknown);
     }
     if (has_changed) co_await note_catalog_written(session);
-    end_writes(session.client(), effects, session.caching());
+    end_writes(session.client, effects, session.caching);
     send_ready(session);
 }
 

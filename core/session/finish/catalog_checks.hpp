@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -10,6 +10,6 @@ namespace pgtorii::core {
 // next is analyzed with the new catalog.
 
 /// Runs the check, ends the transaction's writes, and sends ReadyForQuery. `link` is null if lost.
-runtime::task<> check_catalog(failure_access session, server_link* link);
+runtime::task<> check_catalog(session_state& session, server_link* link);
 
 }  // namespace pgtorii::core

@@ -36,11 +36,11 @@ std::string as_transaction(std::string_view sql, const server_link& link)
     return std::string{sql} + (link.status == 'I' ? "" : "; COMMIT AND CHAIN");
 }
 
-task<bool> run_barrier(failure_access session, server_link& link, std::chrono::seconds limit)
+task<bool> run_barrier(session_state& session, server_link& link, std::chrono::seconds limit)
 {
-    auto& client = session.client();
+    auto& client = session.client;
 
-    co_await session.lease().wait_for_cancels(link, interruption::termination);
+    co_await session.lease.wait_for_cancels(link, interruption::termination);
 
     send_internal_query(session.home(), link, as_transaction(barrier_sql, link));
     runtime::deadline pause{client.events, event_pause};
@@ -48,7 +48,7 @@ task<bool> run_barrier(failure_access session, server_link& link, std::chrono::s
     const auto cancel_if_due = [&] {
         // Closing the connection would leave the server process waiting.
         if (std::exchange(client.wants_cancel, false) || pause.has_passed()) {
-            if (link.cancels_under_way == 0) session.lease().cancel(link);
+            if (link.cancels_under_way == 0) session.lease.cancel(link);
             client.home.loop.arm(pause, barrier_timeout);
         }
         return false;
@@ -58,11 +58,11 @@ task<bool> run_barrier(failure_access session, server_link& link, std::chrono::s
     co_return result && !result.was_wait_canceled;
 }
 
-task<bool> is_commit_confirmed(failure_access session, server_link* link)
+task<bool> is_commit_confirmed(session_state& session, server_link* link)
 {
     auto& work = session.work();
     const bool is_only_slow = work.now.commit_wait.strongest() == commit_wait::sign::slow;
-    if (!link || session.client().is_over()) co_return is_only_slow;
+    if (!link || session.client.is_over()) co_return is_only_slow;
     if (!is_only_slow) co_return co_await run_barrier(session, *link, barrier_timeout);
     const auto sql = as_transaction(hides_warning_sql, *link);
     const auto is_hidden = co_await run_internal(session, *link, sql, query_purpose::state_check);
@@ -72,12 +72,12 @@ task<bool> is_commit_confirmed(failure_access session, server_link* link)
 
 }  // namespace
 
-task<> confirm_commit(failure_access session, server_link* link)
+task<> confirm_commit(session_state& session, server_link* link)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     if (client.has_sent_fatal && client.is_over()) co_return;
-    if (link && (link != session.lease().main_connection() || !link->ledger.is_idle()))
+    if (link && (link != session.lease.main_connection() || !link->ledger.is_idle()))
         link = nullptr;
     const char status = link ? link->status : 'I';
     const bool is_confirmed = co_await is_commit_confirmed(session, link);

@@ -31,20 +31,20 @@ bool refuses_transaction(client& client, const transaction& transaction)
 
 /// Aborts the transaction on the primary and ends the request, after the client has received a
 /// standby's error. Returns false if the session is over.
-task<bool> abort_on_primary(connection_access session)
+task<bool> abort_on_primary(session_state& session)
 {
-    auto& transaction = session.transaction();
+    auto& transaction = session.transaction;
     session.work().now.begin_abort();
     // Disconnect if the state of the transaction on the primary is unknown.
-    if (!co_await ensure_transaction_failed(session) || session.client().is_over()) co_return false;
-    const auto* const primary = session.lease().main_connection();
+    if (!co_await ensure_transaction_failed(session) || session.client.is_over()) co_return false;
+    const auto* const primary = session.lease.main_connection();
     if (!primary && !transaction.is_lost()) co_return false;
     if (primary) {
         if (transaction.status() == 'I') transaction.set_node(primary->node());
-        session.record().tracker.ready(primary->status);
+        session.record.tracker.ready(primary->status);
     }
     if (transaction.status() == 'I') session.work().portals.close_all();
-    if (!session.stream().drops_until_sync()) send_ready(session);
+    if (!session.stream.drops_until_sync()) send_ready(session);
     co_return true;
 }
 
@@ -56,9 +56,9 @@ bool end_current_request(session_state& session)
     if (refuses_transaction(session.client, session.transaction) ||
         refuses_statements(session.client, session.record))
         return false;
-    if (session.work->retry_buffer.was_rejected_as_write())
-        remember_refusal(session.client, session.record, *session.work);
-    session.work->retry_buffer.forget();
+    if (session.work().retry_buffer.was_rejected_as_write())
+        remember_refusal(session.client, session.record, session.work());
+    session.work().retry_buffer.forget();
     return !is_session_over(session) && !session.client.has_sent_fatal;
 }
 
@@ -108,7 +108,7 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
     using enum request_outcome;
     if (relayed.now == relay_state::status::timed_out) co_return session_ended;
     session.client.flush();
-    auto& progress = session.work->now;
+    auto& progress = session.work().now;
     auto* const link = relayed.link;
     bool is_lost = relayed.now == relay_state::status::link_lost;
     if (progress.awaits_signals()) {
@@ -128,11 +128,11 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
         outcome = close_request(session, link);
     else if (!end_current_request(session) || !co_await handle_connection_loss(session, *link))
         outcome = session_ended;
-    if (outcome == connection_lost && has_queued(*session.work)) fail_queued(session);
+    if (outcome == connection_lost && has_queued(session.work())) fail_queued(session);
     // Only the primary answers in a failed transaction.
-    if (outcome == answered && progress.awaits_abort() && has_queued(*session.work)) {
-        return_queued_to_input(session.client, *session.work, *link);
-        drop_connection(session.client, session.lease, *session.work, *link);
+    if (outcome == answered && progress.awaits_abort() && has_queued(session.work())) {
+        return_queued_to_input(session.client, session.work(), *link);
+        drop_connection(session.client, session.lease, session.work(), *link);
     }
     if (outcome != session_ended && progress.awaits_abort() && !co_await abort_on_primary(session))
         outcome = session_ended;
@@ -144,10 +144,10 @@ request_outcome close_request(session_state& session, server_link* link)
     if (!end_current_request(session)) return request_outcome::session_ended;
     if (!link) return request_outcome::answered;
     if (session.caching.recorded)
-        store_recorded_result(session.client, session.caching, *session.work, *link);
+        store_recorded_result(session.client, session.caching, session.work(), *link);
     if (!session.lease.shares_connections() || session.transaction.status() != 'I' ||
         session.pinning.is_pinned())
-        link->last_statement = session.work->running_statement();
+        link->last_statement = session.work().running_statement();
     else
         link->last_statement.clear();
     return request_outcome::answered;

@@ -18,7 +18,7 @@ constexpr std::chrono::milliseconds signal_poll_interval{2};
 
 /// Ends a server process of a terminated session, which no other session can get any more. The
 /// session itself can only send a cancel request, which a function may catch.
-task<> terminate_process(internal_query_access session, server_link& link, std::uint32_t pid,
+task<> terminate_process(session_state& session, server_link& link, std::uint32_t pid,
                          std::chrono::milliseconds timeout)
 {
     const auto sql = fmt::format(
@@ -27,10 +27,10 @@ task<> terminate_process(internal_query_access session, server_link& link, std::
     (void)co_await run_internal(session, link, sql);
 }
 
-task<> wait_for_signal(internal_query_access session, server_link* link,
+task<> wait_for_signal(session_state& session, server_link* link,
                        process_id_state::sent_signal sent, const runtime::deadline& limit)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto& signal = sent.signal;
     for (;;) {
         co_await client.wait_until([&] { return sent.receipt->is_answered || limit.has_passed(); });
@@ -50,11 +50,11 @@ task<> wait_for_signal(internal_query_access session, server_link* link,
 
 }  // namespace
 
-task<> wait_for_signals(failure_access session, server_link* link)
+task<> wait_for_signals(session_state& session, server_link* link)
 {
     auto& work = session.work();
     work.now.begin_signal_wait();
-    runtime::deadline limit{session.client().events, event_pause};
+    runtime::deadline limit{session.client.events, event_pause};
     session.home().loop.arm(limit, signal_wait_limit);
     const auto sent = std::exchange(work.process_ids->sent, {});
     for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);

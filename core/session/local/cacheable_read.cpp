@@ -143,19 +143,19 @@ void note_cached_types(const client& client, const lease& lease, const cacheable
 }
 
 /// Leaves the portals as a server would have them after the read.
-void update_portals(local_answer_access session, const cacheable_read& read)
+void update_portals(session_state& session, const cacheable_read& read)
 {
     auto& work = session.work();
     work.portals.rewind();  // no server gets the Bind
-    if (session.transaction().status() == 'I') return work.portals.close_all();
-    session.transaction().note_read_elsewhere();  // SET TRANSACTION must fail from now on
+    if (session.transaction.status() == 'I') return work.portals.close_all();
+    session.transaction.note_read_elsewhere();  // SET TRANSACTION must fail from now on
     work.reads.before_read(session.cluster().view->loss_count);
     work.reads.note_result();
-    if (session.client().settings->load_balance_driver_transactions)
+    if (session.client.settings->load_balance_driver_transactions)
         note_tables(session, *read.facts, false);
     if (!read.statement) return;
     const auto bind = std::ranges::find(work.items, 'B', &request_message::type);
-    work.portals.open_cached(bind->statement, read.arguments, session.lease().main_node());
+    work.portals.open_cached(bind->statement, read.arguments, session.lease.main_node());
 }
 
 /// Appends the replies that a server would have sent.
@@ -199,25 +199,25 @@ std::optional<cacheable_read> cacheable_read_of(const client& client, const unit
     return is_read ? read : std::nullopt;
 }
 
-cache_refusal check_session_cacheable(local_answer_access session, const cacheable_read& read)
+cache_refusal check_session_cacheable(session_state& session, const cacheable_read& read)
 {
-    auto& record = session.record();
-    if (const auto& transaction = session.transaction(); transaction.is_open()) {
+    auto& record = session.record;
+    if (const auto& transaction = session.transaction; transaction.is_open()) {
         // A named portal would have to stay open on a server.
         if (read.has_named_portal && transaction.status() != 'I') return cache_refusal::partial;
         // A cached result takes no table lock, which a read-write transaction may rely on.
-        if (!session.client().settings->load_balance_read_write_transactions &&
+        if (!session.client.settings->load_balance_read_write_transactions &&
             transaction.status() != 'I' && !record.tracker.is_read_only())
             return cache_refusal::in_transaction;
         const bool is_free = transaction.status() != 'E' && !transaction.may_have_written() &&
                              !record.tracker.traits().transaction_written;
-        if (!is_free || may_conflict(session) || !is_read_committed(record, session.lease()))
+        if (!is_free || may_conflict(session) || !is_read_committed(record, session.lease))
             return cache_refusal::in_transaction;
     }
-    if (record.tracker.is_pinned() || session.pinning().has_state() ||
+    if (record.tracker.is_pinned() || session.pinning.has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
-        session.effects().catalog.has_ddl() || session.effects().facts_may_be_stale() ||
-        has_unknown_state(session.lease(), session.effects()))
+        session.effects.catalog.has_ddl() || session.effects.facts_may_be_stale() ||
+        has_unknown_state(session.lease, session.effects))
         return cache_refusal::session_state;
     if (!is_catalog_confirmed(session) && !routing::has_no_catalog_names(**read.facts))
         return cache_refusal::catalog_unknown;
@@ -230,10 +230,10 @@ cache_refusal check_session_cacheable(local_answer_access session, const cacheab
                                                         : cache_refusal::session_state;
 }
 
-std::string_view cache_key_of(analysis_access session, const cacheable_read& read)
+std::string_view cache_key_of(session_state& session, const cacheable_read& read)
 {
-    const auto& client = session.client();
-    auto& record = session.record();
+    const auto& client = session.client;
+    auto& record = session.record;
     const auto& pool = *client.pool;
     cache_key key{client.home.cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key);
@@ -260,7 +260,7 @@ std::string_view cache_key_of(analysis_access session, const cacheable_read& rea
     // If a connection's settings are unknown, version zero forces a miss: no result is stored under
     // it.
     const bool is_known = std::ranges::all_of(
-        session.lease().links, [](const auto& link) { return link->cache_version != 0; });
+        session.lease.links, [](const auto& link) { return link->cache_version != 0; });
     return key.add(is_known ? pool.cache_version.load() : 0).text();
 }
 
@@ -274,36 +274,36 @@ void add_parameter_types(const unit_at_work& work, cached_result& result)
     result.description.insert(0, protocol::as_text(message.bytes()));
 }
 
-bool build_cached_reply(local_answer_access session, const cacheable_read& read,
+bool build_cached_reply(session_state& session, const cacheable_read& read,
                         const cached_result& cached)
 {
     if (read.wants_description && description_for(read, cached).empty()) return false;
     if (read.needs_types && !cached.description.starts_with('t')) return false;
     auto& home = session.home();
-    add_answer(home, session.record(), session.work(), read, cached);
+    add_answer(home, session.record, session.work(), read, cached);
     // Count the hit before the client can query the statistics.
     session.cluster().cache->count_hit(home.loop.index());
-    record_without_server(session.client(), session.record(), session.work(), read.sql,
+    record_without_server(session.client, session.record, session.work(), read.sql,
                           execution_kind::cache, rows_in(cached.rows));
-    if (!read.statement) drop_unnamed_objects(session.record(), session.work());
+    if (!read.statement) drop_unnamed_objects(session.record, session.work());
     if (read.statement && (read.wants_description || read.needs_types))
-        note_cached_types(session.client(), session.lease(), read, cached.description);
+        note_cached_types(session.client, session.lease, read, cached.description);
     update_portals(session, read);
-    if (!session.transaction().is_in_request()) add_ready(session);
+    if (!session.transaction.is_in_request()) add_ready(session);
     return true;
 }
 
-void send_cached_reply(local_answer_access session, const unit& request, const cacheable_read& read)
+void send_cached_reply(session_state& session, const unit& request, const cacheable_read& read)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     // A Query was logged when it arrived.
     if (read.statement && client.settings->log_statement) client.log_statement(read.sql);
     client.send_replies();
     if (client.settings->log_per_node_statement)
         client.log_requested(
             fmt::format("query result fetched from cache. statement: {}", read.sql));
-    client.input.consume(session.transaction().is_in_request() ? session.work().items.back().offset
-                                                               : request.bytes);
+    client.input.consume(session.transaction.is_in_request() ? session.work().items.back().offset
+                                                             : request.bytes);
 }
 
 }  // namespace pgtorii::core

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "routing/rules/caching.hpp"
 
 #include <cstdint>
@@ -28,21 +28,19 @@ std::optional<cacheable_read> cacheable_read_of(const client& client, const unit
                                                 const unit& request);
 /// Returns `none` if the cache key covers all session state that the result depends on, else the
 /// reason.
-routing::cache_refusal check_session_cacheable(local_answer_access session,
-                                               const cacheable_read& read);
+routing::cache_refusal check_session_cacheable(session_state& session, const cacheable_read& read);
 /// Returns the cache key of a read. It ends with pool::cache_version. The view is valid until the
 /// next call on this worker.
 /// It is empty if the catalog facts of the read are not known.
-std::string_view cache_key_of(analysis_access session, const cacheable_read& read);
+std::string_view cache_key_of(session_state& session, const cacheable_read& read);
 /// Adds the types from an internal Describe to the result of the current request, so that a Parse
 /// that is answered from the cache learns them, too.
 void add_parameter_types(const unit_at_work& work, cached_result& result);
 /// Builds the reply that a server would send. Returns false if a wanted description is not cached.
-bool build_cached_reply(local_answer_access session, const cacheable_read& read,
+bool build_cached_reply(session_state& session, const cacheable_read& read,
                         const cached_result& cached);
 /// Sends the reply built from the cache, and removes the answered messages from the client's input.
 /// The Sync of a request that has begun on a server stays there.
-void send_cached_reply(local_answer_access session, const unit& request,
-                       const cacheable_read& read);
+void send_cached_reply(session_state& session, const unit& request, const cacheable_read& read);
 
 }  // namespace pgtorii::core

@@ -50,7 +50,7 @@ std::uint64_t last_write_of(const std::vector<table_dependency>& current_version
 
 /// Returns the newest logical timestamp (ticket) such that the current read will see all earlier
 /// commits.
-std::uint64_t ticket_of_result(local_answer_access session, int node)
+std::uint64_t ticket_of_result(session_state& session, int node)
 {
     const auto& cluster = session.cluster();
     if (node == cluster.view->primary) return cluster.causal.last_ticket();
@@ -72,12 +72,12 @@ bool may_wait_for(const client& client, int node)
 // replaced function until its next transaction. The result of a Bind in an open transaction is
 // therefore cached only if the server had all DDL before that transaction began.
 
-void note_catalog_versions(local_answer_access session)
+void note_catalog_versions(session_state& session)
 {
     auto& work = session.work();
     auto& cluster = session.cluster();
     const auto all = cluster.cache->tables.of({}, {});
-    work.versions_at_begin = {session.client().catalog().altered_at(), all->now()};
+    work.versions_at_begin = {session.client.catalog().altered_at(), all->now()};
     const int node = work.way.read_node;
     auto& replayed = cluster.cache->replayed_ticket(session.home().loop.index(), node);
     const auto ticket = all->ticket();
@@ -87,11 +87,11 @@ void note_catalog_versions(local_answer_access session)
     if (stays_open && replayed < ticket && node != cluster.view->primary) {
         if (cluster.has_replayed(node, ticket)) {
             replayed = ticket;
-        } else if (may_wait_for(session.client(), node)) {
+        } else if (may_wait_for(session.client, node)) {
             // A recording without a cache key stores nothing; it only makes the request wait for
             // the standby.
-            session.caching().recorded = std::make_unique<recording>("", node, cached_result{}, 0);
-            session.caching().recorded->awaited_ticket = ticket;
+            session.caching.recorded = std::make_unique<recording>("", node, cached_result{}, 0);
+            session.caching.recorded->awaited_ticket = ticket;
         }
     }
     work.replayed_at_begin = {node, replayed};
@@ -135,16 +135,16 @@ runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
     }
 }
 
-bool send_if_cached(local_answer_access session, const unit& request, const cacheable_read& read,
+bool send_if_cached(session_state& session, const unit& request, const cacheable_read& read,
                     std::string_view key, std::uint64_t hash)
 {
     auto& loop = session.home().loop;
-    const bool is_found = session.cluster().cache->results.find(
-        static_cast<std::size_t>(loop.index()), key, hash, loop.now(),
-        [&](const cached_result& cached) {
-            return is_recent_enough(session.causal(), cached) &&
-                   build_cached_reply(session, read, cached);
-        });
+    const bool is_found =
+        session.cluster().cache->results.find(static_cast<std::size_t>(loop.index()), key, hash,
+                                              loop.now(), [&](const cached_result& cached) {
+                                                  return is_recent_enough(session.causal, cached) &&
+                                                         build_cached_reply(session, read, cached);
+                                              });
     if (is_found) send_cached_reply(session, request, read);
     return is_found;
 }
@@ -157,21 +157,21 @@ bool executes_select(const request_message& item)
 
 }  // namespace
 
-std::optional<cacheable_read> begin_lookup(local_answer_access session, const unit& request)
+std::optional<cacheable_read> begin_lookup(session_state& session, const unit& request)
 {
     auto& work = session.work();
-    session.caching().recorded = nullptr;
-    auto read = cacheable_read_of(session.client(), work, request);
+    session.caching.recorded = nullptr;
+    auto read = cacheable_read_of(session.client, work, request);
     if (read) return read;
-    if (!session.transaction().is_open()) note_catalog_versions(session);
+    if (!session.transaction.is_open()) note_catalog_versions(session);
     if (std::ranges::any_of(work.items, executes_select))
         session.cluster().cache->count_miss(session.home().loop.index(), cache_refusal::partial);
     return std::nullopt;
 }
 
-cacheability check_read_cacheable(analysis_access session, const cacheable_read& read)
+cacheability check_read_cacheable(session_state& session, const cacheable_read& read)
 {
-    const auto& settings = *session.client().settings;
+    const auto& settings = *session.client.settings;
     const auto content = routing::content_of(*read.facts);
     const auto* const catalog = content ? find_or_request_facts(session, content) : nullptr;
     const routing::cache_lists lists{settings.cache_safe_memqcache_table_list.get(),
@@ -184,21 +184,21 @@ cacheability check_read_cacheable(analysis_access session, const cacheable_read&
     return {refusal, catalog};
 }
 
-cache_refusal begin_recording(local_answer_access session, const cacheable_read& read,
+cache_refusal begin_recording(session_state& session, const cacheable_read& read,
                               expected_result key_and_node, const routing::catalog_facts& catalog)
 {
-    const auto& client = session.client();
-    auto& caching = session.caching();
+    const auto& client = session.client;
+    auto& caching = session.caching;
     const auto& settings = *client.settings;
-    if (session.transaction().is_open() && !read.is_parsed_now &&
-        (session.causal().is_cluster_wide() ||
+    if (session.transaction.is_open() && !read.is_parsed_now &&
+        (session.causal.is_cluster_wide() ||
          !had_all_ddl_at_begin(client, session.work(), key_and_node.node)))
         return cache_refusal::in_transaction;
     if (key_and_node.key.empty()) return cache_refusal::catalog_unknown;
     std::optional<std::uint64_t> awaited;
     cached_result result;
-    if (session.causal().is_cluster_wide()) {
-        const auto sample = session.causal().sample();
+    if (session.causal.is_cluster_wide()) {
+        const auto sample = session.causal.sample();
         if (sample.snapshot == 0 ||
             !client.cluster().has_replayed(key_and_node.node, sample.first_ticket))
             return cache_refusal::not_replayed;
@@ -223,13 +223,13 @@ cache_refusal begin_recording(local_answer_access session, const cacheable_read&
     return cache_refusal::none;
 }
 
-runtime::task<> wait_for_snapshot(local_answer_access session, const unit& request)
+runtime::task<> wait_for_snapshot(session_state& session, const unit& request)
 {
-    if (session.causal().sample().snapshot != 0) co_return;
-    const auto read = cacheable_read_of(session.client(), session.work(), request);
+    if (session.causal.sample().snapshot != 0) co_return;
+    const auto read = cacheable_read_of(session.client, session.work(), request);
     if (read && check_session_cacheable(session, *read) == cache_refusal::none &&
         check_read_cacheable(session, *read).why == cache_refusal::none)
-        co_await wait_for_primary_sample(session.client(), session.causal().ticket());
+        co_await wait_for_primary_sample(session.client, session.causal.ticket());
 }
 
 bool awaits_replay(const cache_state& caching)
@@ -261,7 +261,7 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
         caching.recorded = std::move(recorded);
 }
 
-bool answer_from_cache(local_answer_access session, const unit& request, const unit_route& route)
+bool answer_from_cache(session_state& session, const unit& request, const unit_route& route)
 {
     const auto read = begin_lookup(session, request);
     if (!read) return false;
@@ -296,7 +296,7 @@ bool answer_from_cache(local_answer_access session, const unit& request, const u
     return false;
 }
 
-std::string explain_caching(local_answer_access session, const routing::query_facts_ptr& facts,
+std::string explain_caching(session_state& session, const routing::query_facts_ptr& facts,
                             std::string_view sql)
 {
     auto* const cache = session.cluster().cache;
@@ -307,7 +307,7 @@ std::string explain_caching(local_answer_access session, const routing::query_fa
         const bool is_known = cache->results.find(
             static_cast<std::size_t>(session.home().loop.index()), cache_key_of(session, read),
             session.home().loop.now(), [](const cached_result&) { return true; });
-        if (is_known && session.causal().is_cluster_wide())
+        if (is_known && session.causal.is_cluster_wide())
             return "its result is in the cache, and is used unless a transaction has ended since "
                    "(causal_reads = cluster)";
         if (is_known) return "its result is in the cache";

@@ -32,34 +32,34 @@ bool has_several_requests(std::span<const std::byte> input)
 }
 
 /// Sends what the server would have sent for a transaction control statement.
-void answer_transaction_control(reply_access session, server_link& primary, const unit& request,
+void answer_transaction_control(session_state& session, server_link& primary, const unit& request,
                                 const sole_statement& statement, std::string_view tag)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto& work = session.work();
     const char status = statement.facts->first().kind == statement_kind::begin ? 'T' : 'I';
     if (!work.items.empty() && client.settings->log_statement) client.log_statement(statement.sql);
     work.now = {};
     work.timer.wait_time = session.home().loop.now() - client.state_since;
-    record_without_server(client, session.record(), work, statement.sql, execution_kind::local, 0);
-    session.record().tracker.sent(*statement.facts, *client.rules());
+    record_without_server(client, session.record, work, statement.sql, execution_kind::local, 0);
+    session.record.tracker.sent(*statement.facts, *client.rules());
     complete_without_server(session, primary, statement.facts->first(), tag, status);
 
-    add_completion(session.home(), session.record(), work, tag);
+    add_completion(session.home(), session.record, work, tag);
     send_ready(session);
     client.input.consume(request.bytes);
 }
 
 /// Returns true if the standby accepts the setting whenever the primary would, despite any lag.
-bool may_set_on_standby(routing_access session, routing::setting_change change,
+bool may_set_on_standby(session_state& session, routing::setting_change change,
                         std::string_view name, std::string_view sql)
 {
-    if (change != routing::setting_change::set_local || !session.record().settings.can_record(sql))
+    if (change != routing::setting_change::set_local || !session.record.settings.can_record(sql))
         return false;
     if (name == "role") {
         // The standby may lack a REVOKE that has bypassed this process.
-        if (session.causal().is_cluster_wide()) return false;
-        const auto& client = session.client();
+        if (session.causal.is_cluster_wide()) return false;
+        const auto& client = session.client;
         return session.cluster().roles.contains(
             {session.work().way.read_node, client.user(), client.catalog().generation, sql});
     }
@@ -67,20 +67,20 @@ bool may_set_on_standby(routing_access session, routing::setting_change change,
            name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
 }
 
-void route_setting_to_standby(routing_access session, const unit& request, unit_route& route)
+void route_setting_to_standby(session_state& session, const unit& request, unit_route& route)
 {
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     const int node = session.work().way.read_node;
     if (route.choice.target != routing::target::primary || node == lease.main_node() ||
         !can_serve_reads(session.cluster(), lease, node) ||
-        !session.record().tracker.is_shareable() || session.record().tracker.is_repeatable_read()) {
+        !session.record.tracker.is_shareable() || session.record.tracker.is_repeatable_read()) {
         return;
     }
-    const auto statement = sole_statement_of(session.client().unread(), session.work(), request);
+    const auto statement = sole_statement_of(session.client.unread(), session.work(), request);
     if (!statement || statement->facts->matches_query_pattern) return;
 
     const auto& first = statement->facts->first();
-    if (!session.client().rules()->may_balance_after(first)) return;
+    if (!session.client.rules()->may_balance_after(first)) return;
     if (first.is_from_current) return;
     const auto may_assign = [&](const routing::assignment& each) {
         return may_set_on_standby(session, each.change, each.name, each.sql);
@@ -96,23 +96,23 @@ void route_setting_to_standby(routing_access session, const unit& request, unit_
 
 }  // namespace
 
-bool is_deferrable_begin(inspection_access session, const unit& request)
+bool is_deferrable_begin(const session_state& session, const unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto& facts = session.work().facts;
     if (!facts || facts->first().kind != statement_kind::begin) return false;
     // Requests can be pipelined after a BEGIN only if the client would learn of its failure.
     if (has_several_requests(client.unread().subspan(request.bytes)) &&
-        !session.transaction().expects_standby_only())
+        !session.transaction.expects_standby_only())
         return false;
     // A pgtorii command in the same request has opened a portal, which must survive in the
     // transaction block.
     if (session.work().portals.has_named()) return false;
     const auto& begin = facts->first();
-    const bool is_unpinned = !session.pinning().is_pinned() && !has_unmovable_state(session) &&
-                             !session.effects().may_have_unknown_state() &&
-                             !session.effects().need_review();
-    if (!client.settings->defer_begin || !is_unpinned || session.transaction().status() != 'I' ||
+    const bool is_unpinned = !session.pinning.is_pinned() && !has_unmovable_state(session) &&
+                             !session.effects.may_have_unknown_state() &&
+                             !session.effects.need_review();
+    if (!client.settings->defer_begin || !is_unpinned || session.transaction.status() != 'I' ||
         client.settings->log_per_node_statement || client.settings->notice_per_node_statement ||
         begin.begin_read_write || begin.begin_isolation == routing::isolation::serializable) {
         return false;
@@ -121,43 +121,43 @@ bool is_deferrable_begin(inspection_access session, const unit& request)
     return statement && is_certain_to_succeed(*statement);
 }
 
-bool defer_begin(reply_access session, server_link& link, const unit& request)
+bool defer_begin(session_state& session, server_link& link, const unit& request)
 {
     // The session may have changed during the checkout.
     if (link.node() != session.cluster().view->primary || !is_deferrable_begin(session, request))
         return false;
-    const auto statement = sole_statement_of(session.client().unread(), session.work(), request);
-    session.transaction().forget_ended_reads();
-    suspend_session_timeout(session.home(), session.record(), link);
+    const auto statement = sole_statement_of(session.client.unread(), session.work(), request);
+    session.transaction.forget_ended_reads();
+    suspend_session_timeout(session.home(), session.record, link);
     answer_transaction_control(session, link, request, *statement, tag_of_begin(*statement));
-    session.transaction().defer();
+    session.transaction.defer();
     return true;
 }
 
-bool end_deferred(reply_access session, const unit& request)
+bool end_deferred(session_state& session, const unit& request)
 {
     const auto& facts = session.work().facts;
     const auto kind = facts ? facts->first().kind : statement_kind::unparsed;
     if (kind != statement_kind::commit && kind != statement_kind::rollback) return false;
-    auto* const primary = session.lease().main_connection();
+    auto* const primary = session.lease.main_connection();
     if (!primary || has_sent_begin(*primary) || facts->first().chain ||
-        session.transaction().status() != 'T' || session.transaction().needs_primary() ||
-        session.effects().need_review()) {
+        session.transaction.status() != 'T' || session.transaction.needs_primary() ||
+        session.effects.need_review()) {
         return false;
     }
-    const auto statement = sole_statement_of(session.client().unread(), session.work(), request);
+    const auto statement = sole_statement_of(session.client.unread(), session.work(), request);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
-    session.transaction().end_deferral();
+    session.transaction.end_deferral();
     session.work().deferral_limit.reset();
     answer_transaction_control(session, *primary, request, *statement,
                                kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
     return true;
 }
 
-void route_deferred(routing_access session, const unit& request, unit_route& route)
+void route_deferred(session_state& session, const unit& request, unit_route& route)
 {
     auto& work = session.work();
-    if (session.transaction().expects_standby_only())
+    if (session.transaction.expects_standby_only())
         route_setting_to_standby(session, request, route);
     const bool is_single = request.type == unit::kind::query ? work.facts->is_self_contained
                                                              : work.way.is_single_statement;
@@ -165,8 +165,8 @@ void route_deferred(routing_access session, const unit& request, unit_route& rou
     work.way.sends_deferred_begin =
         is_single && !routing::begins_or_ends(work.facts->first()) &&
         route.node == session.cluster().view->primary &&
-        std::cmp_less_equal(request.bytes, session.client().settings->repair_bytes_max) &&
-        is_unstarted_transaction(session.record(), session.transaction(), session.lease());
+        std::cmp_less_equal(request.bytes, session.client.settings->repair_bytes_max) &&
+        is_unstarted_transaction(session.record, session.transaction, session.lease);
 }
 
 }  // namespace pgtorii::core

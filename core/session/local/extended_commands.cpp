@@ -56,7 +56,7 @@ bool has_second_statement(std::string_view sql)
     return false;
 }
 
-command_error parse_command(local_answer_access session, const request_message& item)
+command_error parse_command(session_state& session, const request_message& item)
 {
     const auto& statement = item.statement;
     if (item.extra().conflict) {
@@ -66,12 +66,12 @@ command_error parse_command(local_answer_access session, const request_message& 
     protocol::message_buffer description;
     if (auto error = describe_command(session, description)) return error;
     session.work().names.make(statement);
-    session.record().prepared.add(statement);
+    session.record.prepared.add(statement);
     session.home().replies.parse_complete();
     return std::nullopt;
 }
 
-command_error bind_command(local_answer_access session, const request_message& item)
+command_error bind_command(session_state& session, const request_message& item)
 {
     auto& portals = session.work().portals;
     if (!item.name.empty() && portals.find(item.name))
@@ -82,7 +82,7 @@ command_error bind_command(local_answer_access session, const request_message& i
                                  command_portal_count_max));
     }
     const auto bind = protocol::read_bind(
-        session.client().input.bytes().first(item.total).subspan(protocol::frame_header::size));
+        session.client.input.bytes().first(item.total).subspan(protocol::frame_header::size));
     if (!bind) return message_error("08P01", "invalid message format");
     const auto& statement = *item.statement;
     // EXPLAIN (ROUTE) ignores the parameters of its statement.
@@ -102,7 +102,7 @@ command_error bind_command(local_answer_access session, const request_message& i
     return std::nullopt;
 }
 
-command_error answer_command_describe(local_answer_access session, const request_message& item)
+command_error answer_command_describe(session_state& session, const request_message& item)
 {
     auto& out = session.home().replies;
     if (item.names_portal) {
@@ -120,19 +120,19 @@ command_error answer_command_describe(local_answer_access session, const request
 
 /// Waits for the catalog facts of the statement in EXPLAIN (ROUTE). A simple Query does this while
 /// it is routed.
-task<> look_up_explained(local_answer_access session)
+task<> look_up_explained(session_state& session)
 {
     auto& work = session.work();
     const auto& command = work.facts->first();
-    const auto until = session.home().loop.now() + session.client().settings->catalog_wait_timeout;
-    while (!session.client().is_over() && !session.client().wants_cancel) {
+    const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
+    while (!session.client.is_over() && !session.client.wants_cancel) {
         (void)decide_route(session, command.inner, command.value, false);
         const auto question = std::exchange(work.question, nullptr);
         if (!question || !co_await wait_for_facts(session, question, until)) break;
     }
 }
 
-task<command_error> run_command(local_answer_access session, protocol::message_buffer& replies)
+task<command_error> run_command(session_state& session, protocol::message_buffer& replies)
 {
     if (session.work().facts->first().inner) co_await look_up_explained(session);
     census snapshot;
@@ -140,9 +140,9 @@ task<command_error> run_command(local_answer_access session, protocol::message_b
     co_return run_local_command(session, snapshot, replies);
 }
 
-task<command_error> execute_command(local_answer_access session, const request_message& item)
+task<command_error> execute_command(session_state& session, const request_message& item)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto opened = session.work().portals.find(item.name)->command;
     if (opened->has_run() && !opened->returns_rows())
         co_return message_error("55000", fmt::format("portal \"{}\" cannot be run", item.name));
@@ -156,7 +156,7 @@ task<command_error> execute_command(local_answer_access session, const request_m
     co_return std::nullopt;
 }
 
-task<command_error> answer_command_message(local_answer_access session, const request_message& item)
+task<command_error> answer_command_message(session_state& session, const request_message& item)
 {
     auto& work = session.work();
     if (item.type == 'H') co_return std::nullopt;
@@ -169,11 +169,11 @@ task<command_error> answer_command_message(local_answer_access session, const re
         co_return message_error("26000", fmt::format("prepared statement \"{}\" does not exist",
                                                      item.extra().unknown_name));
     }
-    if (item.type == 'P' && item.name_bytes == 0) session.record().prepared.remove(std::string{});
+    if (item.type == 'P' && item.name_bytes == 0) session.record.prepared.remove(std::string{});
     if (item.type == 'P' && has_second_statement(item.statement->text))
         co_return message_error("42601",
                                 "cannot insert multiple commands into a prepared statement");
-    if (is_transaction_failed(session.transaction(), work)) co_return failed_transaction_error();
+    if (is_transaction_failed(session.transaction, work)) co_return failed_transaction_error();
     work.facts = item.statement->facts;
     switch (item.type) {
     case 'P': co_return parse_command(session, item);
@@ -185,16 +185,16 @@ task<command_error> answer_command_message(local_answer_access session, const re
 
 }  // namespace
 
-task<bool> answer_command_messages(local_answer_access session, const unit& request)
+task<bool> answer_command_messages(session_state& session, const unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     bool must_pause = false;
     for (auto left = request.bytes; left > 0;) {
         request_message item;
         decode_message(session, *protocol::peek_header(client.input.bytes()), 0, item);
         const bool needs_no_server =
             item.type == 'H' || is_for_command(session.work(), item) ||
-            (item.type == 'C' && !item.is_broken && !session.transaction().is_open());
+            (item.type == 'C' && !item.is_broken && !session.transaction.is_open());
         // The callers wait until the client has taken its replies, which bounds the output.
         if (!needs_no_server || (must_pause && item.type != 'H' && item.type != 'C')) break;
         client.log_received(client.input.bytes().first(item.total));
@@ -204,8 +204,7 @@ task<bool> answer_command_messages(local_answer_access session, const unit& requ
         left -= item.total;
         if (error) client.refuse(*error);
         client.send_refusal();
-        if (item.type == 'P' && refuses_statements(client, session.record()))
-            client.is_ending = true;
+        if (item.type == 'P' && refuses_statements(client, session.record)) client.is_ending = true;
         must_pause |= item.type == 'E' || !client.output.is_empty();
         co_await yield_to_other_sessions(client);
         if (error || client.is_over()) co_return false;
@@ -213,16 +212,16 @@ task<bool> answer_command_messages(local_answer_access session, const unit& requ
     co_return true;
 }
 
-task<bool> answer_command_query(local_answer_access session)
+task<bool> answer_command_query(session_state& session)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto length = protocol::peek_header(client.unread())->total();
     client.log_received(client.unread().first(length));
     analyze(client, session.work(), *whole_query_text(client.unread()));
-    drop_unnamed_objects(session.record(), session.work());
+    drop_unnamed_objects(session.record, session.work());
     protocol::message_buffer replies;
     command_error error = failed_transaction_error();
-    if (!is_transaction_failed(session.transaction(), session.work()))
+    if (!is_transaction_failed(session.transaction, session.work()))
         error = co_await run_command(session, replies);
     client.send(replies.bytes());
     if (error) client.refuse(*error);
@@ -232,12 +231,12 @@ task<bool> answer_command_query(local_answer_access session)
     co_return !error;
 }
 
-task<request_outcome> answer_leading_command(connection_access session, const unit& request)
+task<request_outcome> answer_leading_command(session_state& session, const unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     if (!co_await answer_command_messages(session, request)) {
         if (!client.is_over()) co_await fail_after_local_error(session);
-        session.stream().drop_until_sync();
+        session.stream.drop_until_sync();
         co_return unless_session_ended(session, request_outcome::refused);
     }
     const auto next = protocol::peek_header(client.input.bytes());

@@ -76,9 +76,9 @@ task<> yield_to_other_sessions(client& client)
     client.events.raise(events & ~interrupts);  // for the session's next wait
 }
 
-task<command_error> collect_for_command(local_answer_access session, census& snapshot)
+task<command_error> collect_for_command(session_state& session, census& snapshot)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto& home = session.home();
     const auto& services = home.services;
     const auto& command = session.work().facts->first();
@@ -105,25 +105,25 @@ task<command_error> collect_for_command(local_answer_access session, census& sna
     co_return std::nullopt;
 }
 
-command_error describe_command(local_answer_access session, protocol::message_buffer& out)
+command_error describe_command(session_state& session, protocol::message_buffer& out)
 {
     const auto kind = session.work().facts->first().kind;
     if (kind == statement_kind::explain_route) out.row_description({"QUERY PLAN"});
     if (kind != statement_kind::pool_show && kind != statement_kind::pgpool_show)
         return std::nullopt;
-    return run_admin_command(session.client(), session.lease(), session.work(), out, nullptr);
+    return run_admin_command(session.client, session.lease, session.work(), out, nullptr);
 }
 
-command_error run_local_command(local_answer_access session, const census& snapshot,
+command_error run_local_command(session_state& session, const census& snapshot,
                                 protocol::message_buffer& out)
 {
     const auto& command = session.work().facts->first();
     if (command.kind != statement_kind::explain_route) {
         // Choose the load balance node now, because Pgpool-II shows one from the start of the
         // session.
-        if (session.lease().balanced_node < 0)
+        if (session.lease.balanced_node < 0)
             (void)resolve(session, {target::balanced, routing::reason::read_balanced});
-        return run_admin_command(session.client(), session.lease(), session.work(), out, &snapshot);
+        return run_admin_command(session.client, session.lease, session.work(), out, &snapshot);
     }
     (void)describe_command(session, out);
     auto lines = explain_route(session);
@@ -134,20 +134,20 @@ command_error run_local_command(local_answer_access session, const census& snaps
     return std::nullopt;
 }
 
-void answer_locally(local_answer_access session, const unit& request, const census& snapshot)
+void answer_locally(session_state& session, const unit& request, const census& snapshot)
 {
     auto& work = session.work();
     auto& out = session.home().replies;
     if (request.type == unit::kind::query) {
-        drop_unnamed_objects(session.record(), work);
-        if (session.transaction().status() == 'E') {
-            session.client().add_error(failed_transaction_error());
+        drop_unnamed_objects(session.record, work);
+        if (session.transaction.status() == 'E') {
+            session.client.add_error(failed_transaction_error());
         } else if (work.facts->first().kind == statement_kind::deallocate) {
-            session.record().prepared.remove(work.facts->first().name);
-            close_everywhere(session.lease(), work.facts->first().name);
+            session.record.prepared.remove(work.facts->first().name);
+            close_everywhere(session.lease, work.facts->first().name);
             out.command_complete("DEALLOCATE");
         } else if (const auto error = run_local_command(session, snapshot, out)) {
-            session.client().add_error(*error);
+            session.client.add_error(*error);
         }
     } else {
         for (const auto& item : work.items) {
@@ -155,7 +155,7 @@ void answer_locally(local_answer_access session, const unit& request, const cens
         }
     }
     send_ready(session);
-    session.client().input.consume(request.bytes);
+    session.client.input.consume(request.bytes);
 }
 
 }  // namespace pgtorii::core

@@ -19,10 +19,10 @@ namespace {
 
 /// Fetches the cached result and the versions of its tables from memcached.
 task<shared_results::lookup_result>
-fetch_result(cache_access session, const routing::catalog_facts& catalog, std::string item)
+fetch_result(session_state& session, const routing::catalog_facts& catalog, std::string item)
 {
     auto& cache = *session.cluster().cache;
-    const auto& database = session.client().database();
+    const auto& database = session.client.database();
     std::vector<std::string> tables;
     std::vector known{cache.tables.of({}, {})};
     const auto add = [&](std::string_view where, std::string_view name) {
@@ -41,11 +41,11 @@ fetch_result(cache_access session, const routing::catalog_facts& catalog, std::s
 }
 
 /// Returns `none` if the read has been answered from the cache, or its result is being recorded.
-task<cache_refusal> answer(local_answer_access session, const unit& request,
-                           const unit_route& route, bool& is_hit)
+task<cache_refusal> answer(session_state& session, const unit& request, const unit_route& route,
+                           bool& is_hit)
 {
     auto& cache = *session.cluster().cache;
-    auto read = *cacheable_read_of(session.client(), session.work(), request);
+    auto read = *cacheable_read_of(session.client, session.work(), request);
     const auto eligibility = check_read_cacheable(session, read);
     if (eligibility.why != cache_refusal::none) co_return eligibility.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
@@ -54,21 +54,21 @@ task<cache_refusal> answer(local_answer_access session, const unit& request,
     std::string key{cache_key_of(session, read)};
     const auto item = hashed_name(key);
     auto lookup = co_await fetch_result(session, catalog, item);
-    if (session.client().is_over()) co_return cache_refusal::none;
+    if (session.client.is_over()) co_return cache_refusal::none;
     if (lookup.what == shared_results::lookup_result::kind::unreachable)
         co_return cache_refusal::unreachable;
     if (lookup.what == shared_results::lookup_result::kind::being_written)
         co_return cache_refusal::being_written;
     // Decode the request again: during the wait the input buffer may have moved, and memcached may
     // have revealed DDL.
-    read = *cacheable_read_of(session.client(), session.work(), request);
+    read = *cacheable_read_of(session.client, session.work(), request);
     const auto* const current = facts_of(session, *read.facts);
     if (key.empty() || !current || current->version != catalog.version)
         co_return cache_refusal::catalog_unknown;
     // With causal_reads = cluster, a cached result must match the primary's snapshot, which is
     // verified like one more table version. An unknown snapshot (zero) matches none.
-    const bool has_snapshot = session.causal().is_cluster_wide();
-    if (has_snapshot) lookup.versions.push_back(std::to_string(session.causal().sample().snapshot));
+    const bool has_snapshot = session.causal.is_cluster_wide();
+    if (has_snapshot) lookup.versions.push_back(std::to_string(session.causal.sample().snapshot));
     const auto known =
         open_sealed(item, key, lookup.versions, lookup.result, cache.shared->secret());
     if (has_snapshot) lookup.versions.pop_back();
@@ -78,14 +78,13 @@ task<cache_refusal> answer(local_answer_access session, const unit& request,
         co_return cache_refusal::none;
     }
     const auto refusal = begin_recording(session, read, {std::move(key), route.node}, catalog);
-    if (session.caching().recorded)
-        session.caching().recorded->versions = std::move(lookup.versions);
+    if (session.caching.recorded) session.caching.recorded->versions = std::move(lookup.versions);
     co_return refusal;
 }
 
 }  // namespace
 
-task<bool> answer_from_memcached(local_answer_access session, const unit& request,
+task<bool> answer_from_memcached(session_state& session, const unit& request,
                                  const unit_route& route)
 {
     const auto read = begin_lookup(session, request);
@@ -95,13 +94,13 @@ task<bool> answer_from_memcached(local_answer_access session, const unit& reques
     if (refusal == cache_refusal::none) refusal = co_await answer(session, request, route, is_hit);
     if (refusal == cache_refusal::catalog_unknown && session.work().way.has_checked_memcached) {
         // memcached has revealed DDL through another pgtorii.
-        const auto text = *cacheable_read_of(session.client(), session.work(), request)->facts;
+        const auto text = *cacheable_read_of(session.client, session.work(), request)->facts;
         const auto until =
-            session.home().loop.now() + session.client().settings->catalog_wait_timeout;
+            session.home().loop.now() + session.client.settings->catalog_wait_timeout;
         while (lacks_facts(session, text)) {
             if (!co_await wait_for_facts(session, text, until)) break;
         }
-        if (!session.client().is_over()) refusal = co_await answer(session, request, route, is_hit);
+        if (!session.client.is_over()) refusal = co_await answer(session, request, route, is_hit);
     }
     if (!is_hit) session.cluster().cache->count_miss(session.home().loop.index(), refusal);
     co_return is_hit;

@@ -1,13 +1,13 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
 /// Answers the current request from memcached. Returns false on a miss, and then starts to record
 /// the result if it is cacheable.
-runtime::task<bool> answer_from_memcached(local_answer_access session, const unit& request,
+runtime::task<bool> answer_from_memcached(session_state& session, const unit& request,
                                           const unit_route& route);
 
 }  // namespace pgtorii::core

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/request/standby_error.hpp"
 #include "protocol/byte_reader.hpp"
 
@@ -11,19 +11,19 @@ namespace pgtorii::core {
 
 /// Returns true unless the session's connection to the primary is proven to have only state that
 /// can be replayed. Only then may the session release, exchange or outlive that connection.
-inline bool has_unmovable_state(state_access session)
+inline bool has_unmovable_state(const session_state& session)
 {
-    return session.lease().is_exclusive || session.pinning().may_have_state() ||
-           session.record().tracker.is_pinned() ||
-           !session.record().settings.is_certain_after_rollback();
+    return session.lease.is_exclusive || session.pinning.may_have_state() ||
+           session.record.tracker.is_pinned() ||
+           !session.record.settings.is_certain_after_rollback();
 }
 
 /// Returns true if the session must not give up `link` of its own accord. In session pooling, that
 /// also spares what trusted functions (pin_unknown_functions) may have set.
-inline bool must_keep_connection(state_access session, const server_link& link)
+inline bool must_keep_connection(const session_state& session, const server_link& link)
 {
     return has_unmovable_state(session) ||
-           (!session.lease().shares_connections() && link.residue.has(residue::names_by_code));
+           (!session.lease.shares_connections() && link.residue.has(residue::names_by_code));
 }
 
 /// Returns true if the session's settings must be replayed before a statement may run on `link`.
@@ -52,19 +52,19 @@ inline void leave_standby(session_home& home, const lease& lease, unit_at_work& 
 }
 
 /// Builds the ReadyForQuery that ends a request, unless pgtorii has inserted the request's Sync.
-inline void add_ready(input_access session)
+inline void add_ready(session_state& session)
 {
-    if (session.stream().end_request(!session.client().last_sqlstate().empty()))
-        session.home().replies.ready_for_query(session.transaction().status());
+    if (session.stream.end_request(!session.client.last_sqlstate().empty()))
+        session.home().replies.ready_for_query(session.transaction.status());
 }
 
 /// Ends a request whose ReadyForQuery no server provides, and sends the replies that have been
 /// built.
-inline void send_ready(input_access session)
+inline void send_ready(session_state& session)
 {
     add_ready(session);
     auto& work = session.work();
-    if (!work.now.commit_wait.is_holding()) return session.client().send_replies();
+    if (!work.now.commit_wait.is_holding()) return session.client.send_replies();
     work.unconfirmed_replies += protocol::as_text(session.home().replies.take());
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <cstdint>
 #include <span>

@@ -26,16 +26,15 @@ struct cache_state {
     std::unique_ptr<pending_writes> writes;  ///< The tables that the transaction has written.
 };
 
-/// Holds all parts of a client's session. Only the request loop and the entries of stages that
-/// drive other stages name this type (test/layering.py). Other functions take the parts that they
-/// use, one by one or as a view of stage_access.hpp.
+/// Holds all parts of a client's session.
 ///
 /// Invariants:
 /// - Only one connection at a time owes replies to the client. The others owe only internal ones.
 /// - A transaction is always open on the primary, and a standby may join it. If the standby's part
 ///   fails, the primary's is failed before ReadyForQuery, so that the server rejects what follows.
 /// - The client's statements run only on connections that have the session's settings.
-struct session_state {
+class session_state {
+public:
     session_state(session_home& worker, std::uint64_t id, runtime::descriptor socket,
                   std::string peer_host, int peer_port)
         : client(worker, id, std::move(socket), std::move(peer_host), peer_port)
@@ -52,13 +51,29 @@ struct session_state {
     core::idle_time idle_time{client};
     client_stream stream;
     core::pending_effects effects;
-    /// The current request. Null only while the session waits for one.
-    std::unique_ptr<unit_at_work> work;
     cache_state caching;
 
     session_home& home() const { return client.home; }
     /// Requires that the login has read the startup message.
     cluster_context& cluster() const { return client.cluster(); }
+
+    /// Returns the state of the current request and transaction. Requires has_work(), which is
+    /// false only while the session waits for a request.
+    unit_at_work& work() { return *work_; }
+    const unit_at_work& work() const { return *work_; }
+    bool has_work() const { return work_ != nullptr; }
+    void take_work()
+    {
+        if (work_)
+            work_->stop_resting();
+        else
+            work_ = home().take_work();
+    }
+    /// Lets another session of the worker take that state's memory.
+    void rest_work() { home().rest(work_); }
+
+private:
+    std::unique_ptr<unit_at_work> work_;
 };
 
 }  // namespace pgtorii::core

@@ -51,24 +51,24 @@ task<> wait_for_memory(client& client, std::size_t buffer_bytes)
 
 }  // namespace
 
-bool must_await_admission(input_access session, std::size_t wanted)
+bool must_await_admission(session_state& session, std::size_t wanted)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     if (wanted <= client.input.capacity() ||
-        session.stream().admitted() != client_stream::admission::none)
+        session.stream.admitted() != client_stream::admission::none)
         return false;
-    const bool holds_connection = session.lease().has_slot() || !session.lease().links.empty() ||
-                                  session.transaction().is_open();
+    const bool holds_connection =
+        session.lease.has_slot() || !session.lease.links.empty() || session.transaction.is_open();
     return !holds_connection && request_memory::used() + request_memory::cost_of(wanted) >
                                     request_memory::limit(*client.settings) / 2;
 }
 
-task<> admit_request(connection_access session, std::size_t wanted)
+task<> admit_request(session_state& session, std::size_t wanted)
 {
     using admission = client_stream::admission;
     using outcome = lease::pool_slot_outcome;
-    auto& client = session.client();
-    auto& lease = session.lease();
+    auto& client = session.client;
+    auto& lease = session.lease;
     client.begin_request();
     if (lease.is_blocked_by_pause()) co_await lease.wait_for_resume();
     auto slot = outcome::missed;
@@ -78,10 +78,10 @@ task<> admit_request(connection_access session, std::size_t wanted)
     co_await wait_for_memory(client, wanted);
     if (client.is_over()) co_return;
     (void)client.input.prepare(wanted);
-    session.stream().admit(client.wants_cancel       ? admission::canceled
-                           : slot == outcome::taken  ? admission::has_slot
-                           : slot == outcome::missed ? admission::timed_out
-                                                     : admission::queue_full);
+    session.stream.admit(client.wants_cancel       ? admission::canceled
+                         : slot == outcome::taken  ? admission::has_slot
+                         : slot == outcome::missed ? admission::timed_out
+                                                   : admission::queue_full);
 }
 
 }  // namespace pgtorii::core

@@ -15,16 +15,16 @@ namespace {
 
 }  // namespace
 
-unit read_request(input_access session)
+unit read_request(session_state& session)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     // Start no request while the client has unread replies, so that the output buffer stays
     // bounded.
-    if (!client.output.is_empty() || session.lease().has_partial_reply()) return {};
+    if (!client.output.is_empty() || session.lease.has_partial_reply()) return {};
     for (;;) {
         const auto buffered = client.input.bytes();
-        const auto next = session.stream().next(buffered, *client.settings,
-                                                session.transaction().is_in_request());
+        const auto next =
+            session.stream.next(buffered, *client.settings, session.transaction.is_in_request());
         using enum client_stream::step::kind;
         switch (next.what) {
         case serve: return next.found;
@@ -47,12 +47,12 @@ unit read_request(input_access session)
     }
 }
 
-unit next_segment(input_access session, server_link& link)
+unit next_segment(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     for (;;) {
         const auto buffered = client.input.bytes();
-        if (const auto count = session.stream().take_dropped(buffered.size())) {
+        if (const auto count = session.stream.take_dropped(buffered.size())) {
             client.input.consume(count);
             continue;
         }
@@ -69,16 +69,16 @@ unit next_segment(input_access session, server_link& link)
             // COPY data that arrives early waits for the server's CopyInResponse. A standby never
             // sends one.
             const bool may_copy =
-                link.node() == session.lease().main_node() && !link.ledger.is_skipping();
+                link.node() == session.lease.main_node() && !link.ledger.is_skipping();
             if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
                 send_flush(session.home(), session.work(), link);
                 return {};
             }
             if (is_copy_rest || (link.ledger.is_skipping() && header->type != 'S')) {
-                session.stream().drop(header->total());
+                session.stream.drop(header->total());
                 continue;
             }
-            const auto found = session.stream().next_extended(buffered, *client.settings, true);
+            const auto found = session.stream.next_extended(buffered, *client.settings, true);
             if (found.type != unit::kind::none) return found;
             wanted = client_stream::wanted_bytes(buffered.size(), *client.settings);
         }
@@ -100,15 +100,15 @@ void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::u
     }
 }
 
-task<> wait_for_rest(idle_access session, std::chrono::milliseconds limit)
+task<> wait_for_rest(session_state& session, std::chrono::milliseconds limit)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     runtime::deadline pause{client.events, event_pause};
     session.home().loop.arm(pause, limit);
     const auto events = co_await client.next_events();
     client.note(events);
-    note_idle(client, session.lease(), session.idle_time(), events);
-    session.stream().note_client_pause(pause.has_passed() && (events & event_client_in) == 0);
+    note_idle(client, session.lease, session.idle_time, events);
+    session.stream.note_client_pause(pause.has_passed() && (events & event_client_in) == 0);
 }
 
 }  // namespace pgtorii::core

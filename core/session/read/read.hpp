@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -15,10 +15,10 @@ inline constexpr std::chrono::milliseconds partial_request_wait{5};
 
 /// Returns the next request, as far as it has arrived, and reads from the client if necessary.
 /// Its type is `none` if the session must wait for more.
-unit read_request(input_access session);
+unit read_request(session_state& session);
 /// Returns the next part (segment) of a partly sent request, as far as it has arrived, and reads
 /// from the client if necessary. After an error, drops everything up to the Sync.
-unit next_segment(input_access session, server_link& link);
+unit next_segment(session_state& session, server_link& link);
 
 /// Handles completed cancel requests, an expired currval() reservation, eviction and changed idle
 /// limits.
@@ -35,7 +35,7 @@ inline void note_idle(client& client, lease& lease, idle_time& idle_time, std::u
 
 /// Waits briefly for the rest of a request. If nothing arrives, the part received is served: the
 /// client may be waiting for a reply, since PostgreSQL reports an error at once.
-runtime::task<> wait_for_rest(idle_access session,
+runtime::task<> wait_for_rest(session_state& session,
                               std::chrono::milliseconds limit = partial_request_wait);
 
 }  // namespace pgtorii::core

@@ -31,16 +31,16 @@ bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work
 }
 
 /// Called before a wait for more of a request, or for its replies.
-void note_waiting(idle_access session, server_link& link)
+void note_waiting(session_state& session, server_link& link)
 {
     // If the client has paused without a Flush, the server still buffers the end of a long row,
     // which the rest of the request would wait for.
     if (session.work().now.is_segmented() && link.skip_bytes > 0)
         send_flush(session.home(), session.work(), link);
-    if (!is_waiting_for_client(session.stream(), session.work(), link)) return;
+    if (!is_waiting_for_client(session.stream, session.work(), link)) return;
     if (link.ledger.is_settled()) {
-        session.idle_time().begin(session.transaction().is_open());
-    } else if (session.idle_time().is_limited(session.transaction().is_open())) {
+        session.idle_time.begin(session.transaction.is_open());
+    } else if (session.idle_time.is_limited(session.transaction.is_open())) {
         send_flush(session.home(), session.work(),
                    link);  // or a finished statement would seem to be running
     }
@@ -48,7 +48,7 @@ void note_waiting(idle_access session, server_link& link)
 
 /// Forwards all available bytes of a request and its replies. Returns false if the connection is
 /// lost.
-bool pump_request(connection_access session, server_link& link)
+bool pump_request(session_state& session, server_link& link)
 {
     const auto& progress = session.work().now;
     // A reply may reopen the request: the server asks for COPY data, or skips messages up to a
@@ -58,10 +58,10 @@ bool pump_request(connection_access session, server_link& link)
 }
 
 /// Returns whether the client has sent a cancel request.
-bool forward_cancel(send_access session, server_link& link)
+bool forward_cancel(session_state& session, server_link& link)
 {
-    if (!session.client().wants_cancel) return false;
-    session.client().wants_cancel = false;
+    if (!session.client.wants_cancel) return false;
+    session.client.wants_cancel = false;
     cancel_statement(session, link);
     return true;
 }
@@ -83,25 +83,24 @@ void continue_at(relay_state& state, server_link* link)
 
 /// Retries on the primary a request whose standby has refused it, or gone down, before the client
 /// received any of the answer.
-task<> retry(connection_access session, relay_state& state, const unit& request)
+task<> retry(session_state& session, relay_state& state, const unit& request)
 {
-    if (session.client().is_over())
+    if (session.client.is_over())
         state.now = relay_state::status::done;
     else
         continue_at(state, co_await retry_on_primary(session, request));
 }
 
-task<> retry_after_loss(connection_access session, relay_state& state, const unit& request)
+task<> retry_after_loss(session_state& session, relay_state& state, const unit& request)
 {
-    session.client().flush();
-    return_queued_to_input(session.client(), session.work(), *state.link);
+    session.client.flush();
+    return_queued_to_input(session.client, session.work(), *state.link);
     if (has_queued(session.work())) {
         note_unanswered(session, *state.link);
         state.now = relay_state::status::link_lost;
         co_return;
     }
-    if (co_await may_retry_after_loss(session.client(), session.lease(), session.work(),
-                                      *state.link))
+    if (co_await may_retry_after_loss(session.client, session.lease, session.work(), *state.link))
         co_await retry(session, state, request);
     else
         state.now = relay_state::status::link_lost;
@@ -123,7 +122,7 @@ task<> relay_segment(session_state& session, relay_state& state)
     }
     note_waiting(session, link);
     if (forward_cancel(session, link)) co_return;
-    if (session.work->now.is_segmented() &&
+    if (session.work().now.is_segmented() &&
         session.stream.has_partial_request(client.input.size()) && may_take_segment(client, link)) {
         co_await wait_for_rest(session);
         end_wait(session, state);
@@ -137,7 +136,7 @@ task<> relay_segment(session_state& session, relay_state& state)
 task<> relay(session_state& session, relay_state& state, const unit& request)
 {
     always_assert(state.is_running());
-    auto& work = *session.work;
+    auto& work = session.work();
     auto& link = *state.link;
     if ((!session.client.input.is_empty() || work.pipeline) && !session.stream.has_inserted_sync())
         [[unlikely]]

@@ -34,7 +34,7 @@ std::string_view text_of_retried(const unit_at_work& work)
 }
 
 /// Cleans up after a request that has failed on a standby whose connection is still open.
-void clean_up_standby(connection_access session, server_link& standby)
+void clean_up_standby(session_state& session, server_link& standby)
 {
     session.work().parses.for_each([&standby](const prepared_ptr& unconfirmed) {
         if (unconfirmed) standby.statements[unconfirmed->link_name()] = {.id = unknown_statement};
@@ -42,7 +42,7 @@ void clean_up_standby(connection_access session, server_link& standby)
     if (!standby.residue.has(residue::read_transaction)) return;
     roll_back_on_standby(session.home(), standby);
     session.work().portals.lose({.node = standby.node()});
-    session.record().tracker.keep_transaction();  // later reads must see what the request writes
+    session.record.tracker.keep_transaction();  // later reads must see what the request writes
 }
 
 /// Records the Bind and Close messages of the request again, for `node`.
@@ -63,23 +63,23 @@ void move_portals(unit_at_work& work, int node)
 
 /// Routes a request of a transaction block to the primary. Returns false if the client is gone or
 /// has received an error.
-task<bool> continue_transaction(connection_access session, unit_route& route)
+task<bool> continue_transaction(session_state& session, unit_route& route)
 {
-    if (!session.lease().main_connection() && may_move_transaction(session)) {
+    if (!session.lease.main_connection() && may_move_transaction(session)) {
         displace_transaction(session, session.work().now.node());
         if (!co_await move_transaction(session)) co_return false;
     }
-    route.node = session.lease().main_node();
+    route.node = session.lease.main_node();
     co_return true;
 }
 
 /// Ends a request that has found no server.
-void end_failed_retry(connection_access session, const unit& request,
+void end_failed_retry(session_state& session, const unit& request,
                       std::span<const std::byte> messages)
 {
-    auto& client = session.client();
-    end_writes(client, session.effects(), session.caching());  // they may be announced in memcached
-    if (session.transaction().status() != 'I')
+    auto& client = session.client;
+    end_writes(client, session.effects, session.caching);  // they may be announced in memcached
+    if (session.transaction.status() != 'I')
         client.send_refusal();
     else if (!answer_refusal(session, request, messages))
         return;
@@ -100,31 +100,31 @@ task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work
     co_return true;
 }
 
-task<server_link*> retry_on_primary(connection_access session, const unit& request)
+task<server_link*> retry_on_primary(session_state& session, const unit& request)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     const auto messages = work.retry_buffer.begin_retry();
-    session.record().tracker.forget_standby_snapshot();
-    if (auto* const standby = session.lease().connection_to(work.now.node())) {
+    session.record.tracker.forget_standby_snapshot();
+    if (auto* const standby = session.lease.connection_to(work.now.node())) {
         clean_up_standby(session, *standby);
         // The answers to later reads may be older than what the primary will show.
         const bool has_later_reads = has_queued(work);
         return_queued_to_input(client, work, *standby);
-        if (has_later_reads) drop_connection(client, session.lease(), work, *standby);
+        if (has_later_reads) drop_connection(client, session.lease, work, *standby);
     }
     client.flush();
-    session.caching().recorded = nullptr;
+    session.caching.recorded = nullptr;
     work.way.plain_read = nullptr;  // the statement may write after all
     client.log(config::message_level::debug1,
                "retrying a read on the primary because a standby could not serve it");
     // No part of the request is on the original primary, which may have been replaced since.
-    session.transaction().move_request(-1);
+    session.transaction.move_request(-1);
     unit_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
     if (cache && cache->shared) co_await announce_writes(session, request, true);
-    const bool is_in_transaction = session.transaction().status() != 'I';
+    const bool is_in_transaction = session.transaction.status() != 'I';
     const bool begins = work.now.has_sent_deferred_begin;
     work.now.has_commit_mark = false;
     server_link* link = nullptr;
@@ -146,13 +146,13 @@ task<server_link*> retry_on_primary(connection_access session, const unit& reque
     work.timer.retry(session.home().loop.now());
     enter_request(work);
     work.now.send_to(link->node());
-    session.transaction().move_request(link->node());
+    session.transaction.move_request(link->node());
     if (begins) queue_begin(session, *link);
     if (request.type == unit::kind::query) {
         send_query(session, *link, request, messages);
     } else {
         if (work.way.is_single_statement)
-            record_portal(session.transaction(), work, link->node());
+            record_portal(session.transaction, work, link->node());
         else if (is_in_transaction)
             move_portals(work, link->node());
         send_extended(session, *link, messages);

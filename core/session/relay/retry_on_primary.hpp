@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -14,7 +14,7 @@ namespace pgtorii::core {
 runtime::task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work,
                                          server_link& link);
 /// Sends the request to the primary. Returns null if the client has received an error or is gone.
-runtime::task<server_link*> retry_on_primary(connection_access session, const unit& request);
+runtime::task<server_link*> retry_on_primary(session_state& session, const unit& request);
 /// Remembers that a statement writes, after a standby has rejected it and the primary has run it.
 void remember_refusal(const client& client, const session_record& record, const unit_at_work& work);
 

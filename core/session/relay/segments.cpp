@@ -29,9 +29,9 @@ namespace {
 /// Waits until `link` has answered its part of a request that continues elsewhere. Returns false if
 /// the connection is lost, the server reports an error or asks for COPY data, or the session is
 /// over.
-task<bool> await_segment_replies(connection_access session, server_link& link)
+task<bool> await_segment_replies(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
     send_flush(session.home(), session.work(), link);
     bool can_continue = true;
@@ -50,9 +50,9 @@ task<bool> await_segment_replies(connection_access session, server_link& link)
 
 /// Returns a connection for a part of a request that must go to another node. Returns null if the
 /// client has received an error or is gone.
-task<server_link*> connection_for_segment(connection_access session, unit_route& route)
+task<server_link*> connection_for_segment(session_state& session, unit_route& route)
 {
-    auto* next_connection = session.lease().connection_to(route.node);
+    auto* next_connection = session.lease.connection_to(route.node);
     const bool serves_request = next_connection && next_connection->ledger.awaits_sync() &&
                                 next_connection->ledger.is_settled();
     if (!serves_request) next_connection = ready_connection(session, route.node);
@@ -62,17 +62,17 @@ task<server_link*> connection_for_segment(connection_access session, unit_route&
 
 /// Answers a pgtorii command that follows messages for a server. If it fails, the server's part of
 /// the request fails too. An empty `request` stands for a Query.
-task<> serve_command_segment(connection_access session, server_link& link, const unit& request)
+task<> serve_command_segment(session_state& session, server_link& link, const unit& request)
 {
     auto& work = session.work();
     work.now.awaits_bind = false;
-    if (!co_await await_segment_replies(session, link) || !may_take_segment(session.client(), link))
+    if (!co_await await_segment_replies(session, link) || !may_take_segment(session.client, link))
         co_return;
     auto answer = request.bytes == 0 ? answer_command_query(session)
                                      : answer_command_messages(session, request);
-    if (co_await answer || session.client().is_over()) co_return;
+    if (co_await answer || session.client.is_over()) co_return;
     work.now.fail();
-    session.record().tracker.failed();
+    session.record.tracker.failed();
     internal_messages{session.home(), link}
         .only_parse("pgtorii: another part of this request has failed")
         .send();
@@ -88,9 +88,9 @@ bool may_take_segment(const client& client, const server_link& link)
            link.ledger.size() < ledger_size_max && link.skip_bytes == 0;
 }
 
-task<served_segment> serve_segment(connection_access session, server_link& link)
+task<served_segment> serve_segment(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const served_segment nothing{&link, false};
     const served_segment stopped{&link, true};
     session.work().way.has_waited = false;
@@ -111,7 +111,7 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
         co_await serve_command_segment(session, link, segment);
         co_return stopped;
     }
-    session.causal().take_ticket(session.record().tracker);
+    session.causal.take_ticket(session.record.tracker);
     session.work().way.catalog_revision = client.catalog().revision();
     auto route = analyze_and_route(session, segment);
     if (must_wait(session, route)) {
@@ -151,8 +151,7 @@ task<served_segment> serve_segment(connection_access session, server_link& link)
         // Wait for this server before changing to another. After an error, the rest of the request
         // is dropped.
         if (!co_await await_segment_replies(session, link)) co_return stopped;
-        if (segment.bytes == 0)
-            require_statements_of_query(client, session.record(), session.work());
+        if (segment.bytes == 0) require_statements_of_query(client, session.record, session.work());
         const auto wanted_at = session.home().loop.now();
         next_connection = co_await connection_for_segment(session, route);
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;

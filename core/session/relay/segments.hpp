@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -18,6 +18,6 @@ struct served_segment {
 /// Returns true if outstanding replies and unsent bytes leave room for another segment.
 bool may_take_segment(const client& client, const server_link& link);
 /// Serves the next segment of the current request, if it has arrived.
-runtime::task<served_segment> serve_segment(connection_access session, server_link& link);
+runtime::task<served_segment> serve_segment(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -28,32 +28,32 @@ namespace {
 
 /// Prepares `link` for a Query inside an extended request, so that the statement names in it refer
 /// to this session's statements.
-void prepare_embedded_query(pinning_access session, server_link& link)
+void prepare_embedded_query(session_state& session, server_link& link)
 {
     auto& work = session.work();
-    if (link.ledger.is_skipping() || session.transaction().status() == 'E') return;
+    if (link.ledger.is_skipping() || session.transaction.status() == 'E') return;
     for (const auto& name :
-         foreign_statements(session.record(), session.lease(), work, link, *work.facts))
+         foreign_statements(session.record, session.lease, work, link, *work.facts))
         internal_messages{session.home(), link}.drop_statement(name).send();
-    if (needs_earlier_snapshot(session.record(), session.transaction(), *work.facts))
+    if (needs_earlier_snapshot(session.record, session.transaction, *work.facts))
         take_snapshot_in_request(session.home(), link);
     if (must_discard_sequences(session, link, work.facts))
         discard_sequences_in_request(session.home(), link);
     work.needed_statements.clear();
     for (const auto& each : work.facts->statements)
-        require_named_statements(session.client(), session.record(), work, each);
+        require_named_statements(session.client, session.record, work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
-        if (lacks_statement(session.record(), link, *each, each->name))
-            replay_in_request(session.home(), session.record(), session.transaction(), link, *each);
+        if (lacks_statement(session.record, link, *each, each->name))
+            replay_in_request(session.home(), session.record, session.transaction, link, *each);
     }
 }
 
 /// Sends the part that has arrived of a Query inside an extended request, which ends that request.
 /// Returns false if the Query must wait.
-bool forward_query(send_access session, server_link& link, const unit& query)
+bool forward_query(session_state& session, server_link& link, const unit& query)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     const auto bytes = client.input.bytes().first(query.bytes);
     if (is_command_query(client)) {
         work.now.send_to(link.node());
@@ -63,12 +63,12 @@ bool forward_query(send_access session, server_link& link, const unit& query)
     work.facts = session.home().unreadable_facts;
     if (const auto sql = whole_query_text(bytes);
         sql && analyze(client, work, *sql)->uses_process_ids) {
-        look_up_for_query(client, session.record(), work, *sql);
+        look_up_for_query(client, session.record, work, *sql);
         work.question = nullptr;
         if (awaits_session_lookup(work)) return false;
     }
     client.log_received(bytes);
-    if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);
+    if (session.lease.links.size() > 1) end_request_elsewhere(session, &link);
     prepare_embedded_query(session, link);
     work.way.reason = routing::reason::multi_statement;
     work.now.statement_index = 0;
@@ -93,10 +93,11 @@ std::size_t needed_bytes(const client& client, protocol::frame_header header)
 }
 
 /// Ends the session if the message violates the protocol, and returns true then.
-bool refuse_if_invalid(send_access session, const server_link& link, protocol::frame_header header)
+bool refuse_if_invalid(session_state& session, const server_link& link,
+                       protocol::frame_header header)
 {
     constexpr std::string_view types_during_copy = "dcfHSX";
-    auto& client = session.client();
+    auto& client = session.client;
     const bool is_malformed = client.check_message(header) || header.type == 'p';
     // The server would reject such a message too, unless the COPY has already failed. Then it would
     // run the message, which would belong to no request: its replies and its effects on the session
@@ -108,7 +109,7 @@ bool refuse_if_invalid(send_access session, const server_link& link, protocol::f
         is_in_copy && types_during_copy.find(header.type) == std::string_view::npos;
     if (!is_malformed && !interrupts_copy) return false;
     client.is_ending = true;
-    if (session.lease().has_partial_reply()) return true;
+    if (session.lease.has_partial_reply()) return true;
     if (is_malformed) {
         client.refuse_message(header);
     } else {
@@ -142,10 +143,10 @@ void forward_copy_data(client& client, client_stream& stream, server_link& link,
 
 /// Forwards one message of an unfinished request. Returns false if the message ends the session or
 /// must wait.
-bool forward_message(send_access session, server_link& link, protocol::frame_header header)
+bool forward_message(session_state& session, server_link& link, protocol::frame_header header)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     const auto buffered = client.input.bytes();
     const auto available = std::min(buffered.size(), header.total());
     const bool is_whole = available == header.total();
@@ -156,7 +157,7 @@ bool forward_message(send_access session, server_link& link, protocol::frame_hea
         client.log_received(buffered.first(available));
         client.is_gone = true;
         return false;
-    case 'd': forward_copy_data(client, session.stream(), link, header); return true;
+    case 'd': forward_copy_data(client, session.stream, link, header); return true;
     case 'c':
     case 'f':
         client.log_received(buffered.first(available));
@@ -176,7 +177,7 @@ bool forward_message(send_access session, server_link& link, protocol::frame_hea
         if (is_whole) {
             decode_message(session, header, 0, item);
         } else {
-            item = decode_message_head(client, session.record(), work, header);
+            item = decode_message_head(client, session.record, work, header);
         }
         if (is_whole && !link.ledger.awaits_copy_data() && is_for_command(work, item))
             [[unlikely]] {
@@ -191,7 +192,7 @@ bool forward_message(send_access session, server_link& link, protocol::frame_hea
         work.portals.place(link.node());
         prepare_for_message(session, link, item, {});
         if (work.commit.is_enabled()) mark_before_message(session, link, item, {});
-        note_message_sent(session, link, item, link.node() != session.lease().main_node());
+        note_message_sent(session, link, item, link.node() != session.lease.main_node());
         is_written = is_renamed(item);
         if (is_written)
             write_renamed(session.home(), link, item, client.input.bytes().first(available));
@@ -205,18 +206,18 @@ bool forward_message(send_access session, server_link& link, protocol::frame_hea
     }
     }
     if (!is_written) link.send(client.input.bytes().first(available));
-    session.stream().begin_streaming(header.total() - available);
+    session.stream.begin_streaming(header.total() - available);
     client.input.consume(available);
     return true;
 }
 
 /// Forwards the client's messages of an unfinished request: the rest of a long statement, streamed
 /// extended messages, or COPY data. Returns true if it has made progress.
-bool forward_client(send_access session, server_link& link)
+bool forward_client(session_state& session, server_link& link)
 {
     auto& work = session.work();
-    auto& client = session.client();
-    auto& stream = session.stream();
+    auto& client = session.client;
+    auto& stream = session.stream;
     bool has_read = false;
     bool has_progressed = false;
     while (work.now.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
@@ -267,13 +268,13 @@ bool forward_client(send_access session, server_link& link)
     }
     // Flush every connection, because a Sync may be queued on the others too. pump() sends any
     // remainder.
-    for (const auto& each : session.lease().links) (void)each->flush();
+    for (const auto& each : session.lease.links) (void)each->flush();
     return has_progressed;
 }
 
 }  // namespace
 
-bool pump(connection_access session, server_link& link)
+bool pump(session_state& session, server_link& link)
 {
     const auto& progress = session.work().now;
     return pump_connection(session, link, [&] {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -10,6 +10,6 @@ namespace pgtorii::core {
 inline constexpr std::size_t ledger_size_max = 50'000;
 
 /// Moves all bytes that can be moved now, in both directions. Returns false if `link` is lost.
-bool pump(connection_access session, server_link& link);
+bool pump(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -13,40 +13,40 @@ namespace {
 
 constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
 
-bool may_wait_for_standbys(pinning_access session, const server_link& link)
+bool may_wait_for_standbys(session_state& session, const server_link& link)
 {
-    return session.cluster().view->is_synchronous && session.record().tracker.unit_may_commit() &&
-           link.node() == session.lease().main_node() && !session.work().internal.is_reading();
+    return session.cluster().view->is_synchronous && session.record.tracker.unit_may_commit() &&
+           link.node() == session.lease.main_node() && !session.work().internal.is_reading();
 }
 
 }  // namespace
 
-void note_cancel_sent(pinning_access session, const server_link& link)
+void note_cancel_sent(session_state& session, const server_link& link)
 {
     if (may_wait_for_standbys(session, link))
         session.work().now.commit_wait.note(commit_wait::sign::cancel_sent);
 }
 
-void cancel_statement(pinning_access session, server_link& link)
+void cancel_statement(session_state& session, server_link& link)
 {
     note_cancel_sent(session, link);
     // The server may have reached any of the queued requests.
     if (session.work().pipeline) session.work().pipeline->note_cancel();
-    session.lease().cancel(link);
+    session.lease.cancel(link);
 }
 
-void note_slow_commit(pinning_access session, const server_link& link)
+void note_slow_commit(session_state& session, const server_link& link)
 {
     if (session.home().loop.now() - link.last_request_at >= fixed_limits.slow_commit &&
         may_wait_for_standbys(session, link))
         session.work().now.commit_wait.note(commit_wait::sign::slow);
 }
 
-bool inspect_commit_reply(reply_access session, std::span<const std::byte> earlier,
+bool inspect_commit_reply(session_state& session, std::span<const std::byte> earlier,
                           std::span<const std::byte> message, const protocol::step& reply)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     if (client.is_over() && work.now.commit_wait.is_holding()) return false;
     const auto header = *protocol::peek_header(message);
     const auto body = message.subspan(protocol::frame_header::size);
@@ -68,8 +68,8 @@ bool inspect_commit_reply(reply_access session, std::span<const std::byte> earli
                      work.unconfirmed_replies.size() + header.total() <= unconfirmed_bytes_max});
     if (!was_holding && action == commit_wait::action::pass) return false;
 
-    pass(client, session.caching(), work, earlier);
-    session.caching().recorded = nullptr;
+    pass(client, session.caching, work, earlier);
+    session.caching.recorded = nullptr;
     work.now.commit_wait = next;
     if (action == commit_wait::action::give_up) end_unconfirmed(client, work);
     if (action == commit_wait::action::pass) {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <cstddef>
 #include <span>
@@ -11,19 +11,19 @@
 namespace pgtorii::core {
 
 /// Forwards the client's cancel request for the statement that runs on `link`.
-void cancel_statement(pinning_access session, server_link& link);
+void cancel_statement(session_state& session, server_link& link);
 
 /// Records that a cancel request may hit the commit of the current request.
-void note_cancel_sent(pinning_access session, const server_link& link);
+void note_cancel_sent(session_state& session, const server_link& link);
 
 /// Records that a synchronous commit has been slow, so that its wait for standbys may have been
 /// canceled unnoticed. Call it before reading replies.
-void note_slow_commit(pinning_access session, const server_link& link);
+void note_slow_commit(session_state& session, const server_link& link);
 
 /// Decides whether a reply must be held back until the standbys confirm the commit. `message` may
 /// be only its beginning. Returns true if `earlier`, the unsent replies before this one, has been
 /// forwarded.
-bool inspect_commit_reply(reply_access session, std::span<const std::byte> earlier,
+bool inspect_commit_reply(session_state& session, std::span<const std::byte> earlier,
                           std::span<const std::byte> message, const protocol::step& reply);
 
 /// Discards the held replies, and ends the session with SQLSTATE 08007.

@@ -9,8 +9,8 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<query_result> collect_result(internal_query_access session, server_link& link,
-                                  interruption ends_at, std::function<bool()> must_stop)
+task<query_result> collect_result(session_state& session, server_link& link, interruption ends_at,
+                                  std::function<bool()> must_stop)
 {
     auto& replies = session.work().internal;
     replies.begin_result();
@@ -20,17 +20,16 @@ task<query_result> collect_result(internal_query_access session, server_link& li
         is_complete = link.ledger.is_idle();
         return is_complete || (must_stop && must_stop());
     };
-    co_await session.client().wait_until(has_ended, {.ends_at = ends_at});
+    co_await session.client.wait_until(has_ended, {.ends_at = ends_at});
     auto result = replies.take_result();
     if (!is_complete) link.residue.add(residue::broken);
     result.has_succeeded &= is_complete;
     co_return result;
 }
 
-task<query_result> finish_internal(internal_query_access session, server_link& link,
-                                   query_purpose purpose)
+task<query_result> finish_internal(session_state& session, server_link& link, query_purpose purpose)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto began = client.home.loop.now();
     runtime::deadline grace{client.events, event_pause};
     const auto is_late = [&] {
@@ -46,20 +45,20 @@ task<query_result> finish_internal(internal_query_access session, server_link& l
     co_return result;
 }
 
-task<query_result> run_internal(internal_query_access session, server_link& link,
-                                std::string_view sql, query_purpose purpose)
+task<query_result> run_internal(session_state& session, server_link& link, std::string_view sql,
+                                query_purpose purpose)
 {
     send_internal_query(session.home(), link, sql);
     return finish_internal(session, link, purpose);
 }
 
-task<std::optional<std::string>> run_state_query(internal_query_access session, server_link& link,
+task<std::optional<std::string>> run_state_query(session_state& session, server_link& link,
                                                  std::string_view sql)
 {
     auto& prefetched = session.work().prefetched;
     const auto known =
         std::ranges::find(prefetched, sql, &std::pair<std::string, std::string>::first);
-    if (known == prefetched.end() || &link != session.lease().main_connection()) {
+    if (known == prefetched.end() || &link != session.lease.main_connection()) {
         const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
         co_return result ? std::optional{result.value()} : std::nullopt;
     }

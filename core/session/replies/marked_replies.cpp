@@ -34,8 +34,9 @@ void note_mark(unit_at_work& work, server_link& link, char type, std::span<const
 
 }  // namespace
 
-bool take_marked_reply(reply_access session, server_link& link, std::span<const std::byte> message,
-                       const protocol::step& reply, bool is_for_client)
+bool take_marked_reply(session_state& session, server_link& link,
+                       std::span<const std::byte> message, const protocol::step& reply,
+                       bool is_for_client)
 {
     auto& work = session.work();
     const auto header = *protocol::peek_header(message);
@@ -69,7 +70,7 @@ bool take_marked_reply(reply_access session, server_link& link, std::span<const 
     (type == 'C' && !is_urgent ? work.held_completion : work.held_results) += parameter;
     work.told_instead.clear();
     if (is_urgent || work.held_results.size() > held_results_max)
-        send_results(session.client(), session.caching(), work);
+        send_results(session.client, session.caching, work);
     if (is_end) work.now.has_commit_mark = false;
     return is_for_client;
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <span>
 
@@ -12,8 +12,9 @@ namespace pgtorii::core {
 
 /// Holds or forwards a reply that has been applied to the session. `message` is only the beginning
 /// of a long reply. Returns true if the client receives the reply, including its remainder.
-bool take_marked_reply(reply_access session, server_link& link, std::span<const std::byte> message,
-                       const protocol::step& reply, bool is_for_client);
+bool take_marked_reply(session_state& session, server_link& link,
+                       std::span<const std::byte> message, const protocol::step& reply,
+                       bool is_for_client);
 
 /// Sends the held replies before an error, without the CommandComplete that it replaces.
 void send_results_before_error(client& client, cache_state& caching, unit_at_work& work);

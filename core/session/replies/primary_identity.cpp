@@ -6,7 +6,7 @@
 
 namespace pgtorii::core {
 
-std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link,
+std::optional<primary_run> read_primary_run(session_state& session, const server_link& link,
                                             const query_result& result)
 {
     auto run = result ? primary_run::read(result.value()) : std::nullopt;
@@ -16,7 +16,7 @@ std::optional<primary_run> read_primary_run(internal_query_access session, const
     return run;
 }
 
-runtime::task<bool> query_primary_run(internal_query_access session, server_link& link)
+runtime::task<bool> query_primary_run(session_state& session, server_link& link)
 {
     const auto result = co_await run_internal(session, link, primary_run::sql());
     if (link.is_broken()) co_return false;
@@ -32,10 +32,10 @@ runtime::task<bool> query_primary_run(internal_query_access session, server_link
     auto& next_warning = session.cluster().next_run_warning_at;
     if (now >= next_warning) {
         next_warning = now + retry_interval;
-        session.client().write_log(
+        session.client.write_log(
             config::message_level::warning,
             {.message = fmt::format("cannot resolve commits in database \"{}\" on server {}",
-                                    session.client().database(), link.node()),
+                                    session.client.database(), link.node()),
              .detail = run ? "PUBLIC needs the EXECUTE privilege on pg_logical_emit_message() and "
                              "txid_current_if_assigned()."
                        : result ? result.value()

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 // Identifies the run (the time between two restarts) of the primary that a connection leads to, for
 // resolve_commits.
@@ -17,11 +17,11 @@ inline bool lacks_primary_run(const client& client, const lease& lease, const se
 
 /// Parses the identity of the primary's run (since its last start or promotion) from the result of
 /// its query. Returns nullopt if that has failed.
-std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link,
+std::optional<primary_run> read_primary_run(session_state& session, const server_link& link,
                                             const query_result& result);
 
 /// Queries the primary's run and stores it in `link`, or logs why commits cannot be resolved.
 /// Returns false if the connection is lost.
-runtime::task<bool> query_primary_run(internal_query_access session, server_link& link);
+runtime::task<bool> query_primary_run(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -183,47 +183,47 @@ bool on_notification(const client& client, unit_at_work& work, const server_link
 
 /// Handles a ParameterStatus. Returns true to forward it, unless an internal query has caused it or
 /// it only shows that the server is a standby.
-bool on_parameter(reply_access session, server_link& link, std::span<const std::byte> body,
+bool on_parameter(session_state& session, server_link& link, std::span<const std::byte> body,
                   const protocol::step& reply)
 {
     const auto parameter = protocol::read_parameter_status(body);
     if (!parameter) return false;
     if (parameter->name == "application_name")
-        return on_application_name(session.client(), session.lease(), session.work(), link,
+        return on_application_name(session.client, session.lease, session.work(), link,
                                    parameter->value, reply);
     link.may_have_odd_settings = true;
-    session.lease().note_role(link.node(), parameter->name, parameter->value);
+    session.lease.note_role(link.node(), parameter->name, parameter->value);
     // At any Sync, even an internal one, the server reports changes made by the client's
     // statements.
     const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
     const auto& internal = session.work().internal;
     if ((internal.is_reading() || is_internal_reply) && !internal.reports_parameters())
         return false;
-    session.client().note_parameter(parameter->name, parameter->value);
-    session.transaction().require_primary();  // it reports the setting at transaction end
+    session.client.note_parameter(parameter->name, parameter->value);
+    session.transaction.require_primary();  // it reports the setting at transaction end
     session.work().commit.has_reported_parameter = true;
     if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
         parameter->name == "IntervalStyle")
-        note_text_setting_changed(session.record(), session.lease());
-    const bool is_main = &link == session.lease().main_connection();
+        note_text_setting_changed(session.record, session.lease);
+    const bool is_main = &link == session.lease.main_connection();
     const bool reveals_standby =
         parameter->name == "in_hot_standby" || parameter->name == "default_transaction_read_only";
     return is_main || !reveals_standby;
 }
 
 /// Applies the effects of a completed statement to the session.
-void on_completed(reply_access session, server_link& link, const protocol::step& reply,
+void on_completed(session_state& session, server_link& link, const protocol::step& reply,
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
-    session.pinning().note_answer();
+    session.pinning.note_answer();
     if (const auto tag = protocol::as_text(body);
         tag.starts_with("SELECT") || tag.starts_with("COPY") || tag.starts_with("EXPLAIN"))
         work.reads.note_result();
     if (work.timer.has_sole())
         work.timer.complete_sole(rows_in(protocol::as_text(body)));
     else if (!work.timer.is_empty())
-        note_completion(session.client(), work, rows_in(protocol::as_text(body)));
+        note_completion(session.client, work, rows_in(protocol::as_text(body)));
     const auto apply = [&](const routing::statement_facts& facts, std::string_view text,
                            std::span<const routing::assignment> assignments) {
         const auto tag = protocol::read_command_complete(body);  // an empty statement has no tag
@@ -242,24 +242,24 @@ void on_completed(reply_access session, server_link& link, const protocol::step&
         text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
         if (facts.text_length > 0) text = text.substr(0, facts.text_length);
         apply(facts, text, facts.assignments);
-        signal_for_query(session.client(), work, index, protocol::as_text(body));
+        signal_for_query(session.client, work, index, protocol::as_text(body));
     } else {
         work.executes.answered(reply.tag, [&](const prepared_ptr& statement) {
             if (statement && statement->facts)
                 apply(statement->facts->first(), statement->text, statement->assignments());
-            signal_for_portal(session.client(), work, statement, protocol::as_text(body));
+            signal_for_portal(session.client, work, statement, protocol::as_text(body));
         });
     }
 }
 
 /// Handles ReadyForQuery. Returns false if the client must not receive it yet: a failure on a
 /// standby must first abort the transaction on the primary, or the catalog must be checked.
-bool on_ready(reply_access session, server_link& link, char status)
+bool on_ready(session_state& session, server_link& link, char status)
 {
     auto& work = session.work();
-    auto& record = session.record();
-    const auto& transaction = session.transaction();
-    session.pinning().note_answer();
+    auto& record = session.record;
+    const auto& transaction = session.transaction;
+    session.pinning.note_answer();
     // A Parse without a ParseComplete has prepared nothing.
     work.parses.for_each([&link](const prepared_ptr& each) {
         if (!each) return;
@@ -275,7 +275,7 @@ bool on_ready(reply_access session, server_link& link, char status)
     if (work.now.has_embedded_query && work.now.is_query()) record.prepared.remove(std::string{});
     if (status == 'E') work.portals.undo_unanswered();
     work.portals.forget_journal();
-    const bool is_main = &link == session.lease().main_connection();
+    const bool is_main = &link == session.lease.main_connection();
     if (work.now.has_failed_on_main() && !is_main) {
         work.now.hold_ready_for_abort();
         return false;
@@ -294,7 +294,7 @@ bool on_ready(reply_access session, server_link& link, char status)
 }
 
 /// Applies a reply to the session. Returns true to forward it to the client.
-bool on_reply(reply_access session, server_link& link, char type, std::span<const std::byte> body,
+bool on_reply(session_state& session, server_link& link, char type, std::span<const std::byte> body,
               const protocol::step& reply)
 {
     auto& work = session.work();
@@ -321,20 +321,20 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
         // defined.
         if (is_internal_reply && !link.ledger.is_idle() && !work.now.has_failed()) return false;
         if (work.now.has_failed())
-            link.custom_names.doubt(link.names_before, session.record().custom_names);
+            link.custom_names.doubt(link.names_before, session.record.custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
         if (is_internal_reply) return false;
         // Later messages must not join a failed COPY's request: their effects would count as rolled
         // back.
         if (work.now.is_open_ended() && link.ledger.is_idle()) [[unlikely]]
-            work.now.end_failed_copy(session.stream().streaming_bytes() > 0);
+            work.now.end_failed_copy(session.stream.streaming_bytes() > 0);
         if (work.timer.has_sole())
             work.timer.record_sole(session.home().loop.now(),
                                    session.home().figures.statement_time);
         else if (!work.timer.is_empty())
-            note_ready(session.client(), work.timer);
+            note_ready(session.client, work.timer);
         return on_ready(session, link, *status) &&
-               session.stream().end_request(!session.client().last_sqlstate().empty());
+               session.stream.end_request(!session.client.last_sqlstate().empty());
     }
     case 'C':
         if (!is_internal_reply) on_completed(session, link, reply, body);
@@ -347,50 +347,48 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
     case 'n': note_described(work, link, type, body, reply); return !is_internal_reply;
     case '1':
         if (!is_internal_reply)
-            note_preparation(session.client(), work, statement_timer::part::parse);
+            note_preparation(session.client, work, statement_timer::part::parse);
         work.parses.answered(reply.tag, [&](const prepared_ptr& parsed) {
-            if (!is_internal_reply && parsed) session.record().prepared.add(parsed);
+            if (!is_internal_reply && parsed) session.record.prepared.add(parsed);
         });
         return !is_internal_reply;
     case '2':
-        if (!is_internal_reply)
-            note_preparation(session.client(), work, statement_timer::part::bind);
+        if (!is_internal_reply) note_preparation(session.client, work, statement_timer::part::bind);
         work.bound.answered(reply.tag, [&](const prepared_ptr& bound) {
             work.portals.note_answered('B', reply.tag);
-            if (!is_internal_reply && bound) session.record().prepared.note_reading(bound);
+            if (!is_internal_reply && bound) session.record.prepared.note_reading(bound);
         });
         return !is_internal_reply;
     case '3':
         work.closes.answered(reply.tag, [&](const prepared_ptr& closed) {
             work.portals.note_answered('C', reply.tag);
-            if (!is_internal_reply && closed)
-                note_closed(session.record(), session.lease(), *closed);
+            if (!is_internal_reply && closed) note_closed(session.record, session.lease, *closed);
         });
         return !is_internal_reply;
     case 's':
         if (!is_internal_reply) {
             work.reads.note_result();
             work.standby.note_suspension();
-            session.pinning().note_answer();
+            session.pinning.note_answer();
         }
         if (const auto* const fetch = is_internal_reply ? nullptr : work.timer.next())
-            note_completion(session.client(), work, fetch->rows);
+            note_completion(session.client, work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.
         work.executes.answered(reply.tag, [&](const prepared_ptr& executed) {
             if (!is_internal_reply && executed && executed->facts)
                 apply_assignments(session, executed->assignments());
-            signal_for_portal(session.client(), work, executed, {});
+            signal_for_portal(session.client, work, executed, {});
         });
         return !is_internal_reply;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
-    case 'N': return on_notice(session.client(), work, body, reply, is_internal_reply);
+    case 'N': return on_notice(session.client, work, body, reply, is_internal_reply);
     case 'A':
-        if (auto* const listener = session.lease().listener(); listener && listener->transfer) {
+        if (auto* const listener = session.lease.listener(); listener && listener->transfer) {
             listener->transfer->add(protocol::as_text(body));
             return false;
         }
-        return on_notification(session.client(), work, link, body);
+        return on_notification(session.client, work, link, body);
     case 'G':
         // COPY FROM STDIN: the client's data belongs to this request. An extended request needs
         // another Sync after it.
@@ -428,11 +426,11 @@ bool is_between_requests(const unit_at_work& work, const server_link& link)
 /// Processes a buffer of replies, and forwards those for the client. Returns the number of bytes
 /// consumed; the caller must pass the incomplete rest again. Returns nullopt for an unexpected
 /// message.
-std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
+std::optional<std::size_t> scan_replies(session_state& session, server_link& link,
                                         std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     std::size_t at = 0;
     std::size_t unsent_from = 0;  // the bytes from here up to `at` are to be forwarded
     if (link.skip_bytes > 0) {
@@ -442,7 +440,7 @@ std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
         if (auto* const result = work.internal.result(); result && !result->rows.empty())
             result->rows.back().append(protocol::as_text(bytes.first(at)));
         if (link.skip_bytes == 0 && client.has_held_notices()) {
-            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at;
             client.is_mid_message = false;
             client.release_notices();
@@ -462,7 +460,7 @@ std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
                                         available - protocol::frame_header::size);
         const auto reply = link.ledger.on_message(header->type, body);
         if (reply.what == protocol::verdict::misfit) {
-            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
             log_replies(client, work, link,
                         bytes.subspan(first, at + protocol::frame_header::size - first));
             client.log(
@@ -486,15 +484,15 @@ std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
                                  ? true
                                  : on_reply(session, link, header->type, body, reply);
         if (work.now.has_commit_mark) [[unlikely]] {
-            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
             is_for_client = take_marked_reply(session, link, bytes.subspan(at, available), reply,
                                               is_for_client);
         } else if (!is_for_client) {
-            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
             if (!work.told_instead.empty()) {
-                pass(client, session.caching(), work, std::as_bytes(std::span{work.told_instead}));
+                pass(client, session.caching, work, std::as_bytes(std::span{work.told_instead}));
                 work.told_instead.clear();
             }
         }
@@ -509,9 +507,9 @@ std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
     // Logging stays outside the loop, which runs for every row.
     if (client.settings->log_backend_messages == config::message_detail::none &&
         !client.has_held_notices())
-        pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+        pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
     else
-        forward_and_log(client, session.caching(), work, link,
+        forward_and_log(client, session.caching, work, link,
                         bytes.subspan(unsent_from, at - unsent_from),
                         bytes.subspan(first, at - first));
     return at;
@@ -519,7 +517,7 @@ std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
 
 }  // namespace
 
-void complete_without_server(reply_access session, server_link& primary,
+void complete_without_server(session_state& session, server_link& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status)
 {
@@ -528,20 +526,20 @@ void complete_without_server(reply_access session, server_link& primary,
     always_assert(is_ready);
 }
 
-bool apply_replies(reply_access session, server_link& link, std::span<const std::byte> replies)
+bool apply_replies(session_state& session, server_link& link, std::span<const std::byte> replies)
 {
     return scan_replies(session, link, replies) == replies.size();
 }
 
-void apply_saved_replies(reply_access session, server_link& link)
+void apply_saved_replies(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto& pipeline = *session.work().pipeline;
     if (pipeline.replies().empty()) return;
     if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
     client.is_mid_message = true;
     const auto used = scan_replies(session, link, pipeline.replies());
-    client.is_mid_message = session.lease().has_partial_reply();
+    client.is_mid_message = session.lease.has_partial_reply();
     if (!used) link.residue.add(residue::lost);
     pipeline.consume_replies(used.value_or(pipeline.replies().size()));
     if (!is_between_requests(session.work(), link)) {
@@ -551,12 +549,11 @@ void apply_saved_replies(reply_access session, server_link& link)
     if (client.has_held_notices()) client.release_notices();
 }
 
-bool reply_reader::read(server_link& link) const
+bool read_replies(session_state& session, server_link& link)
 {
-    auto& session = *session_;
     auto& client = session.client;
-    if (has_queued(*session.work)) [[unlikely]] {
-        if (is_between_requests(*session.work, link)) return true;
+    if (has_queued(session.work())) [[unlikely]] {
+        if (is_between_requests(session.work(), link)) return true;
         client.batch_output();
     }
     const auto scratch = session.home().loop.scratch();
@@ -565,33 +562,33 @@ bool reply_reader::read(server_link& link) const
     const auto bytes_read = link.transport.read(scratch.subspan(carried));
     if (bytes_read.has_error()) return false;
     if (*bytes_read == 0) return true;
-    if (!client.is_served) session.work->drained_bytes += *bytes_read;
+    if (!client.is_served) session.work().drained_bytes += *bytes_read;
     if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
     link.carry.clear();
     auto bytes = scratch.first(carried + *bytes_read);
     // An ErrorResponse ends with a zero byte, and a ReadyForQuery never does.
     if (bytes.back() == std::byte{0} && link.skip_bytes == 0 &&
-        session.work->retry_buffer.can_retry() && link.node() == session.work->now.node())
+        session.work().retry_buffer.can_retry() && link.node() == session.work().now.node())
         [[unlikely]]
         bytes = remove_interrupted_result(bytes);
     client.is_mid_message = true;
     const auto used = scan_replies(session, link, bytes);
     client.is_mid_message = session.lease.has_partial_reply();
     if (!used) return false;
-    if (is_between_requests(*session.work, link)) [[unlikely]]
-        session.work->pipeline->save_replies(bytes.subspan(*used));
+    if (is_between_requests(session.work(), link)) [[unlikely]]
+        session.work().pipeline->save_replies(bytes.subspan(*used));
     else
         link.carry.assign(bytes.begin() + static_cast<std::ptrdiff_t>(*used), bytes.end());
     if (client.has_held_notices()) client.release_notices();
     return true;
 }
 
-bool pump_replies(internal_query_access session, server_link& link)
+bool pump_replies(session_state& session, server_link& link)
 {
     return pump_connection(session, link, [] { return false; });
 }
 
-bool pump_internal(internal_query_access session, server_link& link)
+bool pump_internal(session_state& session, server_link& link)
 {
     session.work().internal.set_reading(true);
     const bool can_continue = pump_replies(session, link);

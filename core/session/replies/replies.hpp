@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -9,22 +9,26 @@ namespace pgtorii::core {
 /// A session yields to the others of its worker after this many reads.
 inline constexpr int read_count_max = 16;
 
+/// Reads once, and forwards what belongs to the client. Returns false if the connection is lost or
+/// has sent an impossible message, of which no byte has reached the client.
+bool read_replies(session_state& session, server_link& link);
+
 /// Moves all bytes that can be moved now between `link` and the client. `feed` sends more to the
 /// server, and returns whether it did. Returns false if the connection is lost.
 template <class Feed>
-bool pump_connection(internal_query_access session, server_link& link, Feed feed)
+bool pump_connection(session_state& session, server_link& link, Feed feed)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto& work = session.work();
     // A hung server sends nothing, so rely on the health check's result.
-    if (link.residue.has(residue::lost) || session.lease().is_dead(link)) return false;
+    if (link.residue.has(residue::lost) || session.lease.is_dead(link)) return false;
     for (int round = 0;; ++round) {
         if (!link.flush()) return false;
         bool has_progressed = feed();
         client.flush();
         const bool takes_replies = client.output.is_empty() || work.internal.is_reading();
         if (takes_replies && link.transport.is_readable()) {
-            if (!session.replies().read(link)) return false;
+            if (!read_replies(session, link)) return false;
             has_progressed = true;
         }
         if (!has_progressed || (link.ledger.is_idle() && !work.now.is_open_ended())) return true;
@@ -36,21 +40,21 @@ bool pump_connection(internal_query_access session, server_link& link, Feed feed
 }
 /// Forwards the available replies, but no further messages of the client. Returns false if the
 /// connection is lost.
-bool pump_replies(internal_query_access session, server_link& link);
+bool pump_replies(session_state& session, server_link& link);
 /// Processes the available replies to internal queries. Returns false if the connection is lost.
-bool pump_internal(internal_query_access session, server_link& link);
+bool pump_internal(session_state& session, server_link& link);
 
 /// Handles whole messages as if `link` had sent them. Returns false if they are not the expected
 /// replies.
-bool apply_replies(reply_access session, server_link& link, std::span<const std::byte> replies);
+bool apply_replies(session_state& session, server_link& link, std::span<const std::byte> replies);
 
 /// Handles the replies to the current request that were read while it was queued. If they are not
 /// the expected ones, the connection is marked as lost.
-void apply_saved_replies(reply_access session, server_link& link);
+void apply_saved_replies(session_state& session, server_link& link);
 
 /// Applies a transaction control statement as if `primary` had completed it and reported `status`.
 /// Requires that pending_effects::need_review() is false, because no server can be queried.
-void complete_without_server(reply_access session, server_link& primary,
+void complete_without_server(session_state& session, server_link& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status);
 

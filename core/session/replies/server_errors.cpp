@@ -40,10 +40,10 @@ const prepared_ptr* statement_of_reply(unit_at_work& work, const protocol::step&
 }
 
 /// Handles a FATAL error of a server. Returns true to forward it to the client.
-bool on_fatal_error(reply_access session, server_link& link, const protocol::error_fields& fields)
+bool on_fatal_error(session_state& session, server_link& link, const protocol::error_fields& fields)
 {
     link.residue.add(residue::closing);  // the server would not read a Terminate
-    const bool is_main = &link == session.lease().main_connection();
+    const bool is_main = &link == session.lease.main_connection();
     // These codes may mean a shutdown, or the end of only this connection: see
     // handle_connection_loss().
     const bool is_unclear = fields.sqlstate == "57P01" || fields.sqlstate == "57P02";
@@ -54,11 +54,11 @@ bool on_fatal_error(reply_access session, server_link& link, const protocol::err
     const bool ends_session =
         is_main ? !is_unclear : fields.sqlstate == "25P04" && !session.work().retry_buffer.is_due();
     if (ends_session && !session.work().internal.is_reading() &&
-        session.transaction().is_in_request()) {
+        session.transaction.is_in_request()) {
         if (session.work().retry_buffer.can_retry())
-            release_held_replies(session.client(), session.work());
-        session.client().has_sent_fatal = true;
-        session.client().note_error(fields.sqlstate.value_or(""));
+            release_held_replies(session.client, session.work());
+        session.client.has_sent_fatal = true;
+        session.client.note_error(fields.sqlstate.value_or(""));
         return true;
     }
     // The session either survives the loss, or reports it later.
@@ -83,7 +83,7 @@ bool end_unsynchronized_session(client& client, unit_at_work& work,
 
 /// Records the custom settings that the set_config() calls before the failed one have defined
 /// permanently. PostgreSQL's message names the setting that it has rejected.
-void note_names_before_failure(reply_access session, const protocol::step& reply,
+void note_names_before_failure(session_state& session, const protocol::step& reply,
                                std::string_view message)
 {
     auto& work = session.work();
@@ -107,8 +107,7 @@ void note_names_before_failure(reply_access session, const protocol::step& reply
     });
     if (failed == all.end()) failed = std::ranges::find_if(all, is_named);
     if (failed != all.end())
-        session.record().custom_names.add(std::span{all.begin(), failed},
-                                          session.client().identity());
+        session.record.custom_names.add(std::span{all.begin(), failed}, session.client.identity());
 }
 
 /// Handles a transaction ID query of resolve_commits that has failed because its privilege was
@@ -149,13 +148,13 @@ void on_primary_error(client& client, const session_record& record, unit_at_work
 
 /// Returns true if the server has rejected a whole transaction while it parsed the first statement.
 /// An error from inside a function has a context.
-bool has_run_nothing(inspection_access session, const protocol::error_fields& fields,
+bool has_run_nothing(const session_state& session, const protocol::error_fields& fields,
                      const protocol::step& reply)
 {
     const auto& work = session.work();
-    const bool is_alone = session.transaction().status() == 'I';
+    const bool is_alone = session.transaction.status() == 'I';
     if ((!is_alone && (!work.facts || work.facts->is_parsed)) ||
-        !session.record().tracker.unit_is_single() || !fields.position || fields.context ||
+        !session.record.tracker.unit_is_single() || !fields.position || fields.context ||
         !fields.sqlstate.value_or("").starts_with("42"))
         return false;
     if (reply.kind == protocol::expected_kind::query)
@@ -178,12 +177,12 @@ const routing::statement_facts* failed_statement(unit_at_work& work, const proto
 
 /// Returns true if the error rolls back a Query that consists of one DDL statement. Other
 /// classes of errors, such as a cancellation, can also follow the commit.
-bool rolls_back_ddl(inspection_access session, std::string_view sqlstate,
+bool rolls_back_ddl(const session_state& session, std::string_view sqlstate,
                     const protocol::step& reply)
 {
     constexpr std::array<std::string_view, 7> classes{"0A", "22", "23", "2B", "3F", "42", "55"};
     const auto& work = session.work();
-    return session.transaction().status() == 'I' && session.record().tracker.unit_is_single() &&
+    return session.transaction.status() == 'I' && session.record.tracker.unit_is_single() &&
            reply.kind == protocol::expected_kind::query &&
            reply.what != protocol::verdict::swallow && !work.now.has_embedded_query &&
            work.now.statement_index == 0 && work.facts && work.facts->first().is_atomic_ddl &&
@@ -199,7 +198,7 @@ void note_reset_undone(server_link& link)
 
 }  // namespace
 
-bool on_error(reply_access session, server_link& link, std::span<const std::byte> body,
+bool on_error(session_state& session, server_link& link, std::span<const std::byte> body,
               const protocol::step& reply)
 {
     auto& work = session.work();
@@ -215,7 +214,7 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
         return on_fatal_error(session, link, fields);
     if (reply.consumer == consumer::counter_baseline && !reply.is_fatal) {
         // The cancel request was meant for the client's statement, which the server runs next.
-        session.client().wants_cancel |= code == "57014";
+        session.client.wants_cancel |= code == "57014";
         return false;
     }
     if (reply.consumer == consumer::internal || reply.consumer == consumer::prelude) {
@@ -224,18 +223,18 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
     }
     if (reply.is_fatal) return on_fatal_error(session, link, fields);
     if (link.ledger.may_have_ignored_syncs() && link.ledger.owes_client_results())
-        return end_unsynchronized_session(session.client(), work, fields);
+        return end_unsynchronized_session(session.client, work, fields);
     if (work.retry_buffer.schedule_for_error(code, fields.routine.value_or(""))) return false;
-    if (work.retry_buffer.can_retry()) release_held_replies(session.client(), work);
+    if (work.retry_buffer.can_retry()) release_held_replies(session.client, work);
     if (reply.kind == protocol::expected_kind::parse && !is_internal_reply) {
         const auto* const refused = work.parses.find(reply.tag);
         if (refused && *refused && (*refused)->name.empty())
-            session.record().prepared.remove(std::string{});
+            session.record.prepared.remove(std::string{});
     }
     if (has_run_nothing(session, fields, reply)) {
         withdraw_effects(session, link);
-        if (session.caching().writes && session.transaction().status() == 'I')
-            session.caching().writes->cancel();
+        if (session.caching.writes && session.transaction.status() == 'I')
+            session.caching.writes->cancel();
     } else if (rolls_back_ddl(session, code, reply)) {
         withdraw_ddl(session);
     } else if (const auto* const failed =
@@ -244,42 +243,42 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
         pin_for_unparsed_text(session, link, *failed);
     }
     work.now.fail();
-    session.client().note_error(code);
-    if (code == "22P02" && work.process_ids) report_refused_signal(session.client(), work, fields);
-    note_failure(session.client(), session.record(), work, statement_of_reply(work, reply));
-    session.record().tracker.failed();
+    session.client.note_error(code);
+    if (code == "22P02" && work.process_ids) report_refused_signal(session.client, work, fields);
+    note_failure(session.client, session.record, work, statement_of_reply(work, reply));
+    session.record.tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));
     if (link.ledger.is_skipping()) {
         // The server skips all messages, even a Query, up to a Sync that the client has not sent
         // yet.
         work.now.await_sync();
-    } else if (work.now.is_query() && session.stream().streaming_bytes() == 0) {
+    } else if (work.now.is_query() && session.stream.streaming_bytes() == 0) {
         work.now.end_query();  // a failed COPY accepts no more data
     }
-    if (&link == session.lease().main_connection())
-        on_primary_error(session.client(), session.record(), work, link, fields);
+    if (&link == session.lease.main_connection())
+        on_primary_error(session.client, session.record, work, link, fields);
     else if (!work.retry_buffer.is_due())
-        report_standby_error(session.client(), session.record(), work, fields,
+        report_standby_error(session.client, session.record, work, fields,
                              reply.kind == protocol::expected_kind::execute
                                  ? work.executes.find(reply.tag)
                                  : statement_of_reply(work, reply));
     if (reply.consumer == consumer::commit_mark && (code == "42501" || code == "26000"))
-        report_refused_mark(session.client(), work, link, fields);
+        report_refused_mark(session.client, work, link, fields);
     // The schema has changed unnoticed, so statements prepared from now on must not be shared with
     // older ones.
     const bool is_outdated = code == "0A000" && fields.routine == "RevalidateCachedQuery";
     if (is_outdated) {
-        session.client().catalog().reread();
-        ++session.client().catalog().generation;
+        session.client.catalog().reread();
+        ++session.client.catalog().generation;
     }
     if (reply.consumer == consumer::lost_commit) {
-        if (const auto lost = session.transaction().take_end())
-            report_rollback(session.client(), work, *lost);
+        if (const auto lost = session.transaction.take_end())
+            report_rollback(session.client, work, *lost);
     } else if (code == "25P02" || code == "3B001") {
         // The transaction has failed, or has no such savepoint.
-        const auto lost = code == "25P02" ? session.transaction().take_unreported_loss()
-                                          : session.transaction().report_loss();
-        if (lost) report_rollback(session.client(), work, *lost);
+        const auto lost = code == "25P02" ? session.transaction.take_unreported_loss()
+                                          : session.transaction.report_loss();
+        if (lost) report_rollback(session.client, work, *lost);
     }
     if (reply.kind == protocol::expected_kind::bind && work.told_instead.empty()) {
         const auto* const refused = work.bound.find(reply.tag);
@@ -287,7 +286,7 @@ bool on_error(reply_access session, server_link& link, std::span<const std::byte
             const auto& statement = **refused;
             work.told_instead = with_client_name(body, statement);
             // Prepare the statement again next time, as any other connection would.
-            if (is_outdated && session.lease().shares_connections() && !statement.is_sql &&
+            if (is_outdated && session.lease.shares_connections() && !statement.is_sql &&
                 !statement.is_cut)
                 link.statements[statement.link_name()] = {};
         }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "protocol/reply_ledger.hpp"
 
 #include <cstddef>
@@ -10,7 +10,7 @@ namespace pgtorii::core {
 
 /// Applies a server's error to the session. Returns true if the client receives it unchanged.
 /// Otherwise the client receives unit_at_work::told_instead, if that is set.
-bool on_error(reply_access session, server_link& link, std::span<const std::byte> body,
+bool on_error(session_state& session, server_link& link, std::span<const std::byte> body,
               const protocol::step& reply);
 
 }  // namespace pgtorii::core

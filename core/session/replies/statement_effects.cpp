@@ -32,11 +32,11 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
 }
 
 /// Records a SET or RESET. Each server reports the resulting application_name itself.
-void note_setting(reply_access session, routing::setting_change change, std::string_view name)
+void note_setting(session_state& session, routing::setting_change change, std::string_view name)
 {
     using routing::setting_change;
     if (change == setting_change::set && is_identity_setting(name))
-        session.effects().note_unconfirmed_names();  // to look up the role's OID later
+        session.effects.note_unconfirmed_names();  // to look up the role's OID later
     auto& work = session.work();
     auto& progress = work.now;
     progress.settings_changed = true;
@@ -61,29 +61,29 @@ void note_published(const client& client, const session_record& record)
                                      client.home.loop.now());
 }
 
-void apply_assignments(reply_access session, std::span<const routing::assignment> assignments)
+void apply_assignments(session_state& session, std::span<const routing::assignment> assignments)
 {
-    auto& record = session.record();
-    record.custom_names.add(assignments, session.client().identity());
+    auto& record = session.record;
+    record.custom_names.add(assignments, session.client.identity());
     for (const auto& each : assignments) {
         note_setting(session, each.change, each.name);
         record.settings.assigned(each);
     }
 }
 
-void apply_effects(reply_access session, server_link& link, const routing::statement_facts& facts,
+void apply_effects(session_state& session, server_link& link, const routing::statement_facts& facts,
                    std::string_view text, std::string_view tag)
 {
     auto& work = session.work();
-    auto& record = session.record();
+    auto& record = session.record;
     bool makes_state = false;  // state that exists only on this server
     switch (facts.kind) {
     case statement_kind::commit:
     case statement_kind::prepare_transaction:
         if (tag == "ROLLBACK") {
             // Drivers ignore the tag of COMMIT, so a lost transaction needs an error.
-            if (const auto lost = session.transaction().take_end())
-                report_rollback(session.client(), work, *lost);
+            if (const auto lost = session.transaction.take_end())
+                report_rollback(session.client, work, *lost);
             record.settings.rolled_back();
         } else {
             record.settings.committed();
@@ -93,8 +93,8 @@ void apply_effects(reply_access session, server_link& link, const routing::state
         work.portals.forget_elsewhere(link.node());
         break;
     case statement_kind::rollback:
-        if (const auto lost = session.transaction().take_end())
-            (void)take_loss_error(session.client(), *lost);
+        if (const auto lost = session.transaction.take_end())
+            (void)take_loss_error(session.client, *lost);
         record.settings.rolled_back();
         work.now.has_ended_transaction = true;
         work.portals.forget_elsewhere(link.node());
@@ -103,25 +103,25 @@ void apply_effects(reply_access session, server_link& link, const routing::state
     // closes its own when it replays the command.
     case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
     case statement_kind::cursor:
-        note_cursor(session.home(), session.lease(), work, facts.name, tag);
+        note_cursor(session.home(), session.lease, work, facts.name, tag);
         break;
     case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
     case statement_kind::load: makes_state = true; break;
     case statement_kind::prepare:
         // A Bind and Execute of the prepared statement have the same analysis, but another command
         // tag.
-        if (tag == "PREPARE") note_prepared(session.client(), record, link, facts.name, text);
+        if (tag == "PREPARE") note_prepared(session.client, record, link, facts.name, text);
         break;
     case statement_kind::execute:
         if (const auto run = record.prepared.find(facts.name); run && run->is_sql)
-            record.prepared.note_reading(as_parsed_now(session.client(), record, run));
+            record.prepared.note_reading(as_parsed_now(session.client, record, run));
         break;
     case statement_kind::ddl:
         if (tag == "ALTER ROLE" || tag == "ALTER DATABASE")
-            session.effects().catalog.note_new_defaults();
+            session.effects.catalog.note_new_defaults();
         break;
     case statement_kind::deallocate:
-        forget_statements(record, session.lease(), work, link, facts.name);
+        forget_statements(record, session.lease, work, link, facts.name);
         break;
     case statement_kind::discard:
         if (facts.name != "plans") break;
@@ -131,26 +131,26 @@ void apply_effects(reply_access session, server_link& link, const routing::state
     default: break;
     }
     if (facts.change == routing::setting_change::discard_all) {
-        forget_statements(record, session.lease(), work, link, {});
-        session.lease().forget_sequence_values();
-        session.pinning().doubt_state();
+        forget_statements(record, session.lease, work, link, {});
+        session.lease.forget_sequence_values();
+        session.pinning.doubt_state();
         // A later statement of the same request may have pinned the session again.
-        if (!work.now.pins) session.pinning().unpin();
+        if (!work.now.pins) session.pinning.unpin();
         if (record.tracker.unit_is_single()) {
             link.residue.remove(residue::unknown_state);
-            session.effects().note_discard_all();
+            session.effects.note_discard_all();
         }
     }
     // The DO block may have changed a role, and no catalog check will follow to detect that.
-    if (tag == "DO" && !session.client().catalog().is_relied_on())
-        session.effects().catalog.add_ddl(routing::ddl_scope::cluster, 0);
+    if (tag == "DO" && !session.client.catalog().is_relied_on())
+        session.effects.catalog.add_ddl(routing::ddl_scope::cluster, 0);
     const bool may_define_settings = facts.change != routing::setting_change::none ||
                                      facts.calls_set_config || facts.effects_unknown ||
                                      facts.kind == statement_kind::execute;
     if (may_define_settings) {
         for_each_nested_statement(record, work, facts, [&](const auto& each) {
             if (each.told_settings.empty())  // otherwise the server is asked later
-                record.custom_names.add(each, session.client().identity());
+                record.custom_names.add(each, session.client.identity());
         });
     }
     record.tracker.completed(facts, tag);
@@ -164,14 +164,14 @@ void apply_effects(reply_access session, server_link& link, const routing::state
         !record.settings.keep_savepoint_command(text))
         record.tracker.keep_transaction();
     // A custom setting stays defined when it is rolled back, but a standby no longer replays it.
-    if (const auto* const standby = joined_connection(session.lease());
+    if (const auto* const standby = joined_connection(session.lease);
         standby && facts.kind == statement_kind::rollback_to_savepoint &&
         !standby->custom_names.statement_for(record.custom_names).empty())
         record.tracker.keep_transaction();
     // A standby that has joined before the first query has the former isolation level.
     if (facts.begin_isolation != routing::isolation::unspecified &&
-        !session.transaction().has_read_elsewhere())
-        leave_standby(session.home(), session.lease(), work);
+        !session.transaction.has_read_elsewhere())
+        leave_standby(session.home(), session.lease, work);
 }
 
 }  // namespace pgtorii::core

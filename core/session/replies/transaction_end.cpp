@@ -28,9 +28,9 @@ void end_for_portals_and_settings(session_settings& settings, unit_at_work& work
 }
 
 /// Returns true if a catalog check must follow.
-bool end_for_catalog(pinning_access session, server_link& link, transaction_outcome outcome)
+bool end_for_catalog(session_state& session, server_link& link, transaction_outcome outcome)
 {
-    auto& effects = session.effects();
+    auto& effects = session.effects;
     const bool needs_check = outcome.has_ended && outcome.is_main && effects.need_review() &&
                              review_transaction_effects(session, link, outcome.status);
     if (effects.catalog.has_ddl()) [[unlikely]]
@@ -40,15 +40,15 @@ bool end_for_catalog(pinning_access session, server_link& link, transaction_outc
     return needs_check;
 }
 
-void end_for_causal_reads(reply_access session, transaction_outcome outcome)
+void end_for_causal_reads(session_state& session, transaction_outcome outcome)
 {
     const auto& written = session.work().written;
-    if (!session.transaction().may_have_written() && written.is_empty()) return;
-    session.causal().publish(written);
+    if (!session.transaction.may_have_written() && written.is_empty()) return;
+    session.causal.publish(written);
     if (!outcome.has_ended) return;
     // After AND CHAIN, the request's other statements may be in the new transaction.
-    if (outcome.status == 'I' || session.record().tracker.unit_is_single())
-        (void)session.transaction().take_write();
+    if (outcome.status == 'I' || session.record.tracker.unit_is_single())
+        (void)session.transaction.take_write();
 }
 
 void end_on_standbys(session_home& home, const lease& lease, const server_link& ended)
@@ -61,11 +61,11 @@ void end_on_standbys(session_home& home, const lease& lease, const server_link& 
 
 }  // namespace
 
-bool apply_transaction_status(reply_access session, server_link& link, char status, bool is_main)
+bool apply_transaction_status(session_state& session, server_link& link, char status, bool is_main)
 {
     auto& work = session.work();
-    auto& client = session.client();
-    auto& record = session.record();
+    auto& client = session.client;
+    auto& record = session.record;
     const transaction_outcome outcome{.status = status,
                                       .has_ended = status == 'I' || work.now.has_ended_transaction,
                                       .is_main = is_main};
@@ -74,7 +74,7 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
         end_for_causal_reads(session, outcome);
     // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.
     if (!outcome.has_ended && record.tracker.unit_may_commit() &&
-        session.effects().catalog.may_have_changed()) [[unlikely]]
+        session.effects.catalog.may_have_changed()) [[unlikely]]
         session.cluster().note_possible_ddl(client.catalog());
     if (outcome.has_ended) {
         work.standby.clear();
@@ -85,7 +85,7 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
     }
     const bool was_in_block = record.tracker.status() != 'I';
     record.tracker.ready(status);
-    if (!was_in_block) session.transaction().begin_on(link.node());
+    if (!was_in_block) session.transaction.begin_on(link.node());
     // PostgreSQL 18 reports status T for a Query inside a pipeline. A Sync after that leaves its
     // process in a state in which the next statement fails.
     if (work.now.has_embedded_query && !was_in_block && status == 'T')
@@ -94,8 +94,8 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
     const auto version_before = record.settings.version();
     if (status == 'I') end_for_portals_and_settings(record.settings, work);
     const bool needs_check = end_for_catalog(session, link, outcome);
-    if (session.caching().writes && outcome.has_ended && !needs_check)
-        end_writes(client, session.effects(), session.caching());
+    if (session.caching.writes && outcome.has_ended && !needs_check)
+        end_writes(client, session.effects, session.caching);
 
     // RESET has not changed application_name on the server, so no ParameterStatus has arrived.
     if (std::exchange(work.now.resets_application_name, false) && client.pool->shares_names)
@@ -110,15 +110,15 @@ bool apply_transaction_status(reply_access session, server_link& link, char stat
     }
     work.now.settings_changed = false;
     if (was_in_block && outcome.has_ended) {
-        session.transaction().end_block();
-        end_on_standbys(session.home(), session.lease(), link);
+        session.transaction.end_block();
+        end_on_standbys(session.home(), session.lease, link);
     }
-    if (record.tracker.is_pinned() || !record.settings.is_certain() ||
-        session.pinning().is_listed()) [[unlikely]]
-        show_read_pin(client, record, session.pinning());
+    if (record.tracker.is_pinned() || !record.settings.is_certain() || session.pinning.is_listed())
+        [[unlikely]]
+        show_read_pin(client, record, session.pinning);
     if (is_main && !record.settings.is_certain_after_rollback()) [[unlikely]]
-        session.pinning().note_state("settings that cannot be replayed", link.node());
-    if (work.now.has_signaled() && session.transaction().is_in_request() &&
+        session.pinning.note_state("settings that cannot be replayed", link.node());
+    if (work.now.has_signaled() && session.transaction.is_in_request() &&
         !work.now.is_open_ended()) {
         work.now.hold_ready_for_signals();
         return false;

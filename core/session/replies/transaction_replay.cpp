@@ -16,11 +16,11 @@ namespace {
 /// Cached catalog facts showed that the transaction only read. After DDL that bypassed pgtorii they
 /// may have been outdated, and a function or view may have written. Returns true if they were
 /// current.
-task<bool> confirm_facts(replay_access session)
+task<bool> confirm_facts(session_state& session)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const auto& catalog = client.catalog();
-    if (!session.transaction().has_read_elsewhere() ||
+    if (!session.transaction.has_read_elsewhere() ||
         catalog.last_check() == clock::time_point::min())
         co_return true;
     constexpr std::chrono::seconds limit{10};
@@ -41,18 +41,18 @@ bool may_begin_on(const cluster_context& cluster, const server_link& link)
     return link.node() == cluster.view->primary || link.node() == cluster.view->leaving;
 }
 
-task<bool> replay_transaction(replay_access session, server_link& link)
+task<bool> replay_transaction(session_state& session, server_link& link)
 {
-    auto& record = session.record();
-    const bool is_standby = link.node() != session.lease().main_node();
-    if (!is_standby && session.transaction().is_deferred()) {
-        session.transaction().end_deferral();
+    auto& record = session.record;
+    const bool is_standby = link.node() != session.lease.main_node();
+    if (!is_standby && session.transaction.is_deferred()) {
+        session.transaction.end_deferral();
         if (!link.ledger.is_idle() && !co_await finish_internal(session, link)) co_return false;
         if (link.status == 'I' && !may_begin_on(session.cluster(), link)) co_return false;
         session.cluster().counters.count(link.node(), routing::statement_class::other);
     }
     const bool begins = link.status == 'I';
-    if (begins && lacks_settings(record, session.lease(), link)) co_return false;
+    if (begins && lacks_settings(record, session.lease, link)) co_return false;
     if (begins) link.transaction_settings = 0;
 
     auto statements = record.settings.transaction_statements(link.transaction_settings, is_standby);
@@ -79,14 +79,14 @@ task<bool> replay_transaction(replay_access session, server_link& link)
 
     link.transaction_settings = record.settings.transaction_change_count();
     if (is_standby && link.transaction_settings > 0) {
-        const auto& client = session.client();
+        const auto& client = session.client;
         session.cluster().roles.add(
             {link.node(), client.user(), client.catalog().generation, record.settings.role_now()});
     }
     co_return true;
 }
 
-task<bool> resume_displaced(replay_access session, server_link& link)
+task<bool> resume_displaced(session_state& session, server_link& link)
 {
     if (!co_await confirm_facts(session) || !co_await replay_transaction(session, link))
         co_return false;

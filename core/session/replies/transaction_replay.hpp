@@ -2,7 +2,7 @@
 
 #include "core/links/server_link.hpp"
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
@@ -13,11 +13,11 @@ bool may_begin_on(const cluster_context& cluster, const server_link& link);
 /// Begins the session's transaction on `link` unless it is open there, and replays the
 /// transaction's settings that the connection lacks. Returns false if the server rejects any of
 /// that.
-runtime::task<bool> replay_transaction(replay_access session, server_link& link);
+runtime::task<bool> replay_transaction(session_state& session, server_link& link);
 
 /// Replays on the primary a read-only transaction that has lost its server. Returns false if that
 /// fails, if the transaction is not READ COMMITTED, or if it may have written unnoticed because of
 /// DDL.
-runtime::task<bool> resume_displaced(replay_access session, server_link& link);
+runtime::task<bool> resume_displaced(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

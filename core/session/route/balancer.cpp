@@ -19,10 +19,10 @@ const config::redirect_list::entry* redirect_of(const client& client)
 
 /// Returns the standby that has a part of the open transaction or request, or -1. It serves all
 /// further reads, which may arrive together with a message for one of its portals.
-int joined_standby(routing_access session)
+int joined_standby(session_state& session)
 {
-    if (!session.transaction().is_open()) return -1;
-    const auto& lease = session.lease();
+    if (!session.transaction.is_open()) return -1;
+    const auto& lease = session.lease;
     const auto& work = session.work();
     if (work.pipeline && work.now.node() != lease.main_node()) return work.now.node();
     for (const auto& link : lease.links) {
@@ -34,17 +34,17 @@ int joined_standby(routing_access session)
 }
 
 /// Returns true for a standby that may take the reads of another one.
-bool may_substitute(routing_access session, const ha::node_view& node)
+bool may_substitute(session_state& session, const ha::node_view& node)
 {
     return node.id != session.cluster().view->primary && node.weight > 0 && !node.is_closed &&
-           can_serve_reads(session.cluster(), session.lease(), node.id) &&
-           !session.client().rules()->is_late(node);
+           can_serve_reads(session.cluster(), session.lease, node.id) &&
+           !session.client.rules()->is_late(node);
 }
 
-routing::node_set unusable_nodes(routing_access session)
+routing::node_set unusable_nodes(session_state& session)
 {
     return routing::nodes_where(*session.cluster().view, [&](const ha::node_view& node) {
-        return !can_serve_reads(session.cluster(), session.lease(), node.id);
+        return !can_serve_reads(session.cluster(), session.lease, node.id);
     });
 }
 
@@ -54,28 +54,28 @@ double random_fraction(session_home& home)
 }
 
 /// Returns true if this read may leave the node that was chosen for it.
-bool may_change_node(routing_access session)
+bool may_change_node(session_state& session)
 {
-    const auto& settings = *session.client().settings;
+    const auto& settings = *session.client.settings;
     // A session that keeps to one node relies on never seeing older data than before.
     if (has_fixed_node(settings) && settings.causal_reads < config::causality::global) return false;
-    const auto* const redirect = redirect_of(session.client());
+    const auto* const redirect = redirect_of(session.client);
     return joined_standby(session) < 0 &&
            (!redirect || redirect->target != config::redirect_target::node);
 }
 
 /// Draws two nodes by weight. The second wins only if it is less busy, so the weights apply to idle
 /// nodes, and a failing node never gets more than its weight.
-int choose_least_busy(routing_access session)
+int choose_least_busy(session_state& session)
 {
     auto& home = session.home();
     auto& cluster = session.cluster();
     const auto& view = *cluster.view;
-    const auto* const redirect = redirect_of(session.client());
+    const auto* const redirect = redirect_of(session.client);
     const std::uint64_t key = home.random();
     auto excluded =
         unusable_nodes(session) | routing::nodes_where(view, [&](const ha::node_view& node) {
-            return node.id != view.primary && session.client().rules()->is_late(node);
+            return node.id != view.primary && session.client.rules()->is_late(node);
         });
     const int first = routing::choose_node_by_key(view, redirect, key, excluded);
     if (first < 0 || (redirect && redirect->target != config::redirect_target::standby))
@@ -99,11 +99,11 @@ int choose_least_busy(routing_access session)
                : first;
 }
 
-void choose_new_node(routing_access session)
+void choose_new_node(session_state& session)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     auto& cluster = session.cluster();
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     lease.balance_review.settle(cluster.balance_epoch());
     if (client.settings->load_balance_policy == config::balance_policy::least_busy) {
         lease.balanced_node = choose_least_busy(session);
@@ -119,17 +119,17 @@ void choose_new_node(routing_access session)
 
 /// Makes the changes of the load balance node that need no wait. The others are in
 /// checkout/rebalancing.hpp.
-void choose_balanced_node(routing_access session)
+void choose_balanced_node(session_state& session)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     auto& cluster = session.cluster();
-    const auto& lease = session.lease();
+    const auto& lease = session.lease;
     const bool chooses_again = !has_fixed_node(*client.settings) &&
-                               !session.transaction().is_open() &&
+                               !session.transaction.is_open() &&
                                !std::exchange(session.work().way.has_chosen_node, true);
     if (chooses_again || !can_serve_reads(cluster, lease, lease.balanced_node))
         choose_new_node(session);
-    if (!client.settings->prefer_lower_delay_standby || session.transaction().status() != 'I' ||
+    if (!client.settings->prefer_lower_delay_standby || session.transaction.status() != 'I' ||
         !can_serve_reads(cluster, lease, lease.balanced_node))
         return;
     const auto& node = cluster.view->nodes[static_cast<std::size_t>(lease.balanced_node)];
@@ -146,16 +146,16 @@ bool has_replay_lsn(const ha::node_view& node)
 
 /// With causal_reads = cluster, every standby lacks a new commit for a moment. The first to report
 /// it must not take the reads of all others.
-bool awaits_own_standby(routing_access session)
+bool awaits_own_standby(session_state& session)
 {
     const auto& cluster = session.cluster();
     const auto& way = session.work().way;
-    if (!session.causal().is_cluster_wide() || way.has_waited ||
+    if (!session.causal.is_cluster_wide() || way.has_waited ||
         !cluster.view->is_valid(way.read_node) ||
         !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(way.read_node)]))
         return false;
-    const auto& settings = *session.client().settings;
-    const auto* const redirect = redirect_of(session.client());
+    const auto& settings = *session.client.settings;
+    const auto* const redirect = redirect_of(session.client);
     const auto limit = redirect && redirect->target == config::redirect_target::node
                            ? settings.causal_reads_timeout
                            : std::min(settings.causal_reads_timeout, settings.causal_reads_poll);
@@ -165,15 +165,15 @@ bool awaits_own_standby(routing_access session)
 
 /// Returns a substitute for a standby that has not replayed a needed commit, or -1. It is not
 /// inlined, because most reads do not need it.
-[[gnu::noinline]] int choose_substitute(routing_access session, const routing::node_set& excluded)
+[[gnu::noinline]] int choose_substitute(session_state& session, const routing::node_set& excluded)
 {
     if (awaits_own_standby(session)) return -1;
     return routing::choose_node_by_key(*session.cluster().view, nullptr,
-                                       balance_key(session.client()), excluded);
+                                       balance_key(session.client), excluded);
 }
 
 /// Returns the least lag of the standbys that could serve the read, or nullopt if there is none.
-std::optional<clock::duration> least_lag(routing_access session, bool counts_previous)
+std::optional<clock::duration> least_lag(session_state& session, bool counts_previous)
 {
     const auto& cluster = session.cluster();
     const bool may_change = joined_standby(session) < 0;
@@ -192,7 +192,7 @@ std::optional<clock::duration> least_lag(routing_access session, bool counts_pre
 
 /// With causal_reads = cluster no standby is known to be current without a new reading of the LSNs.
 /// Returns true if the read waits for that, whatever the weights.
-bool waits_for_sample(routing_access session)
+bool waits_for_sample(session_state& session)
 {
     auto& board = session.cluster().causal;
     const auto ticket = session.work().way.needed_ticket;
@@ -200,8 +200,7 @@ bool waits_for_sample(routing_access session)
     // Even a slow standby serves the read if the primary's next reading shows no new commit.
     const auto lag = least_lag(session, primary.ticket >= ticket);
     if (!lag) return false;
-    const bool waits =
-        primary.is_available && *lag < session.client().settings->causal_reads_timeout;
+    const bool waits = primary.is_available && *lag < session.client.settings->causal_reads_timeout;
     if (waits)
         board.hurry(ticket);
     else
@@ -230,20 +229,20 @@ bool can_serve_reads(cluster_context& cluster, const lease& lease, int node)
            node != cluster.view->leaving && !lease.avoids(node);
 }
 
-void use_substitute(routing_access session, int node)
+void use_substitute(session_state& session, int node)
 {
-    session.lease().balanced_node = node;
-    session.lease().balance_review.postpone(session.cluster().balance_epoch(),
-                                            session.home().loop.now() + std::chrono::seconds{1});
+    session.lease.balanced_node = node;
+    session.lease.balance_review.postpone(session.cluster().balance_epoch(),
+                                          session.home().loop.now() + std::chrono::seconds{1});
 }
 
-bool choose_read_node(routing_access session)
+bool choose_read_node(session_state& session)
 {
     choose_balanced_node(session);
     auto& way = session.work().way;
     auto& cluster = session.cluster();
     const int joined = joined_standby(session);
-    way.read_node = joined >= 0 ? joined : session.lease().balanced_node;
+    way.read_node = joined >= 0 ? joined : session.lease.balanced_node;
     if (way.needed_ticket == 0 || cluster.has_replayed(way.read_node, way.needed_ticket))
         return true;
     if (joined >= 0) return false;
@@ -256,13 +255,13 @@ bool choose_read_node(routing_access session)
     return true;
 }
 
-bool waits_for_replay(routing_access session)
+bool waits_for_replay(session_state& session)
 {
-    if (session.causal().is_cluster_wide()) return waits_for_sample(session);
+    if (session.causal.is_cluster_wide()) return waits_for_sample(session);
     // A logical timestamp (ticket) reserved before a reload turned off causal_reads = cluster may
     // not have been issued yet.
     session.cluster().causal.issue(session.work().way.needed_ticket);
-    const auto& settings = *session.client().settings;
+    const auto& settings = *session.client.settings;
     const auto& cluster = session.cluster();
     const auto& view = *cluster.view;
     const auto lag = least_lag(session, false);
@@ -273,14 +272,14 @@ bool waits_for_replay(routing_access session)
         primary && primary->weight > 0 && !primary->is_closed && !primary->is_doubtful;
     // The first query of a REPEATABLE READ transaction needs all writes, and decides for all its
     // reads.
-    if (!primary_takes_reads || session.record().tracker.is_repeatable_read())
+    if (!primary_takes_reads || session.record.tracker.is_repeatable_read())
         return *lag < settings.causal_reads_timeout;
     // A standby that keeps up has most likely replayed the commit, and only the next sample is
     // missing.
     return settings.load_balance_driver_transactions && *lag < settings.causal_reads_poll;
 }
 
-bool may_overflow_to(routing_access session, int node)
+bool may_overflow_to(session_state& session, int node)
 {
     const auto& cluster = session.cluster();
     return may_change_node(session) && cluster.view->is_valid(node) &&
@@ -288,12 +287,12 @@ bool may_overflow_to(routing_access session, int node)
            cluster.has_replayed(node, session.work().way.needed_ticket);
 }
 
-bool needs_proof_to_overflow(routing_access session)
+bool needs_proof_to_overflow(session_state& session)
 {
-    return has_fixed_node(*session.client().settings) && !session.causal().is_cluster_wide();
+    return has_fixed_node(*session.client.settings) && !session.causal.is_cluster_wide();
 }
 
-int choose_if_congested(routing_access session, int standby)
+int choose_if_congested(session_state& session, int standby)
 {
     if (!may_change_node(session)) return standby;
     auto& cluster = session.cluster();
@@ -301,13 +300,13 @@ int choose_if_congested(routing_access session, int standby)
     const auto& figures = session.home().services.figures;
     const auto running = static_cast<double>(figures.busy_count(standby));
     const double weight = view.nodes[static_cast<std::size_t>(standby)].weight;
-    if (2 * running < session.client().settings->num_init_children || weight <= 0) return standby;
+    if (2 * running < session.client.settings->num_init_children || weight <= 0) return standby;
     int best = standby;
     double least = running / weight;
     for (const auto& node : view.nodes) {
         const bool may_serve =
             node.id == view.primary
-                ? node.weight > 0 && !redirect_of(session.client())
+                ? node.weight > 0 && !redirect_of(session.client)
                 : !needs_proof_to_overflow(session) && may_overflow_to(session, node.id);
         if (!may_serve) continue;
         const double load = static_cast<double>(figures.busy_count(node.id) + 1) / node.weight;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "routing/rules/choose_node.hpp"
 
 // Chooses the node for the reads that the routing rules allow on a standby.
@@ -20,31 +20,31 @@ std::uint64_t balance_key(const client& client);
 /// Returns the node that the weights and redirect lists give to a session.
 int assigned_node(const client& client, const routing::node_set& excluded = {});
 /// Returns true if the session's load balance node must be reconsidered before this request.
-inline bool must_review_node(routing_access session)
+inline bool must_review_node(session_state& session)
 {
-    if (!session.lease().balance_review.is_due(session.cluster().balance_epoch(),
-                                               session.home().loop.now())) [[likely]]
+    if (!session.lease.balance_review.is_due(session.cluster().balance_epoch(),
+                                             session.home().loop.now())) [[likely]]
         return false;
     const auto& facts = session.work().facts;
-    return !session.transaction().is_open() && facts && !routing::writes_rows(facts->first());
+    return !session.transaction.is_open() && facts && !routing::writes_rows(facts->first());
 }
 /// Sets routing_state::read_node to the session's load balance node. If that node has not
 /// replayed the commits that the read must see, another standby may serve this transaction. Returns
 /// false if the chosen node has not replayed them.
-bool choose_read_node(routing_access session);
+bool choose_read_node(session_state& session);
 /// Returns true if a read for which no standby is current waits instead of going to the primary.
 /// Requests the sample of WAL positions that the read needs.
-bool waits_for_replay(routing_access session);
+bool waits_for_replay(session_state& session);
 /// Returns true if the routed read may run on this standby when its own standby has no free pool
 /// slot.
-bool may_overflow_to(routing_access session, int node);
+bool may_overflow_to(session_state& session, int node);
 /// Returns true if the session relies on never reading older data than before, which causal reads
 /// promise only for the commits through this pgtorii. It may overflow only with catch_up().
-bool needs_proof_to_overflow(routing_access session);
+bool needs_proof_to_overflow(session_state& session);
 /// Moves the session to a substitute node until review_balanced_node() moves it back.
-void use_substitute(routing_access session, int node);
+void use_substitute(session_state& session, int node);
 /// Returns the least busy node for its weight that may serve the read, if `standby` is running half
 /// as many requests as a pool has slots. Otherwise returns `standby`.
-int choose_if_congested(routing_access session, int standby);
+int choose_if_congested(session_state& session, int standby);
 
 }  // namespace pgtorii::core

@@ -57,18 +57,17 @@ bool has_standbys(const client& client)
 }
 
 /// Returns true if reads may go to a standby once the request's first statement has run.
-bool may_read_after(batch_access session, const request_outline::entry& first)
+bool may_read_after(session_state& session, const request_outline::entry& first)
 {
-    const auto& rules = *session.client().rules();
-    const auto traits = session.record().tracker.traits();
-    if (session.transaction().status() == 'T') {
+    const auto& rules = *session.client.rules();
+    const auto traits = session.record.tracker.traits();
+    if (session.transaction.status() == 'T') {
         // SET TRANSACTION may still make the transaction READ ONLY.
         const bool sets_modes =
             first.facts && first.facts->first().kind == routing::statement_kind::set_transaction;
         return sets_modes || routing::may_share_transaction(traits, rules);
     }
-    if (session.transaction().status() != 'I' || !first.facts || traits.session_pinned)
-        return false;
+    if (session.transaction.status() != 'I' || !first.facts || traits.session_pinned) return false;
     const auto& begin = first.facts->first();
     const auto level = begin.begin_isolation == routing::isolation::unspecified
                            ? traits.default_isolation
@@ -79,9 +78,9 @@ bool may_read_after(batch_access session, const request_outline::entry& first)
 }
 
 /// Returns the length of the part that is to be served by itself, or nullopt.
-std::optional<std::size_t> find_split(batch_access session)
+std::optional<std::size_t> find_split(session_state& session)
 {
-    request_outline outline{session.client(), session.record(), session.client().unread()};
+    request_outline outline{session.client, session.record, session.client.unread()};
     const auto first = outline.next_executed();
     const auto role = first ? role_in_batch(*first) : batch_role::other;
     if (role == batch_role::other || !may_read_after(session, *first)) return std::nullopt;
@@ -114,12 +113,12 @@ bool binds_described_statement(const session_record& record, std::span<const std
 
 /// The result type of a prepared statement may be verified before its request, which takes the
 /// transaction's snapshot. Returns the length of the part that must run before that, or nullopt.
-std::optional<std::size_t> find_split_before_snapshot(batch_access session, const unit& request)
+std::optional<std::size_t> find_split_before_snapshot(session_state& session, const unit& request)
 {
     using enum routing::statement_kind;
-    if (session.transaction().status() != 'T') return std::nullopt;
-    const auto messages = session.client().unread().first(request.bytes);
-    request_outline outline{session.client(), session.record(), messages};
+    if (session.transaction.status() != 'T') return std::nullopt;
+    const auto messages = session.client.unread().first(request.bytes);
+    request_outline outline{session.client, session.record, messages};
     std::optional<std::size_t> length;
     while (const auto entry = outline.next_executed()) {
         if (!entry->facts || entry->facts->is_multi()) break;
@@ -130,23 +129,23 @@ std::optional<std::size_t> find_split_before_snapshot(batch_access session, cons
         else if (role_in_batch(*entry) != batch_role::prelude || statement.kind == select)
             break;
     }
-    return length && binds_described_statement(session.record(), messages.subspan(*length))
+    return length && binds_described_statement(session.record, messages.subspan(*length))
                ? length
                : std::nullopt;
 }
 
 }  // namespace
 
-void split_batch(batch_access session, unit& request)
+void split_batch(session_state& session, unit& request)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     const bool is_close = is_close_before_query(client.unread(), request);
     if ((!is_close && !continues_after_execute(client.unread().first(request.bytes))) ||
-        session.stream().has_inserted_sync())
+        session.stream.has_inserted_sync())
         return;
     std::optional<std::size_t> length;
     if ((client.settings->load_balance_driver_transactions ||
-         session.record().tracker.has_standby_snapshot()) &&
+         session.record.tracker.has_standby_snapshot()) &&
         has_standbys(client))
         length = is_close ? std::optional{request.bytes} : find_split(session);
     if (!length) length = find_split_before_snapshot(session, request);
@@ -159,15 +158,15 @@ void split_batch(batch_access session, unit& request)
         std::ranges::copy(sync, client.input.bytes().subspan(*length).begin());
     else
         client.input.insert(*length, sync);
-    session.stream().note_inserted_sync();
+    session.stream.note_inserted_sync();
     request = {.type = unit::kind::extended, .bytes = *length + sync.size()};
 }
 
-bool may_await_sync(inspection_access session)
+bool may_await_sync(const session_state& session)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     if (!client.settings->load_balance_driver_transactions) return false;
-    request_outline outline{client, session.record(), client.unread()};
+    request_outline outline{client, session.record, client.unread()};
     while (const auto entry = outline.next()) {
         if (role_in_batch(*entry) == batch_role::other) return false;
     }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 // Makes the route of a read independent of how its driver packs and times the messages, for
 // load_balance_driver_transactions.
@@ -12,22 +12,21 @@
 namespace pgtorii::core {
 
 /// Returns true if split_batch() may shorten the request.
-inline bool may_be_batch(inspection_access session, const unit& request)
+inline bool may_be_batch(const session_state& session, const unit& request)
 {
     return request.type == unit::kind::extended &&
-           (session.client().settings->load_balance_driver_transactions ||
-            session.transaction().status() == 'T' ||
-            session.record().tracker.has_standby_snapshot());
+           (session.client.settings->load_balance_driver_transactions ||
+            session.transaction.status() == 'T' || session.record.tracker.has_standby_snapshot());
 }
 
 /// Shortens `request` so that its reads share no request with a statement that only the primary
 /// can run: a BEGIN, setting or savepoint before them, or anything after them. Also separates a
 /// Query from the Close messages before it. In any configuration, splits after a SET TRANSACTION or
 /// LOCK that a prepared statement follows.
-void split_batch(batch_access session, unit& request);
+void split_batch(session_state& session, unit& request);
 
 /// Returns true if the incomplete request in the input has nothing that the client could notice
 /// before its Sync, except an error. Such a request is better served whole.
-bool may_await_sync(inspection_access session);
+bool may_await_sync(const session_state& session);
 
 }  // namespace pgtorii::core

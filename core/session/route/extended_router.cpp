@@ -23,15 +23,15 @@ bool has_begun_on_main(const transaction& transaction, const lease& lease)
     return primary && primary->ledger.awaits_sync();
 }
 
-place destination_of(routing_access session, const prepared_ptr& statement)
+place destination_of(session_state& session, const prepared_ptr& statement)
 {
     auto& work = session.work();
     if (!statement || !statement->facts) {
         return {.what = place::kind::main, .why = {target::primary, reason::unparsed}};
     }
     if (statement == work.judged) return work.judged_place;
-    if (const int node = node_of_cursor(session.lease(), work, *statement->facts);
-        node >= 0 && !is_still_failed(session.transaction(), work)) {
+    if (const int node = node_of_cursor(session.lease, work, *statement->facts);
+        node >= 0 && !is_still_failed(session.transaction, work)) {
         return {.what = place::kind::at_node,
                 .node = node,
                 .why = {target::primary, reason::portal_place}};
@@ -48,10 +48,10 @@ place destination_of(routing_access session, const prepared_ptr& statement)
     return work.judged_place;
 }
 
-place destination_of_bind(routing_access session, const request_message& bind, bool has_end)
+place destination_of_bind(session_state& session, const request_message& bind, bool has_end)
 {
     const auto found = destination_of(session, bind.statement);
-    const bool is_alone = !session.work().way.is_pipeline && session.transaction().status() == 'I';
+    const bool is_alone = !session.work().way.is_pipeline && session.transaction.status() == 'I';
     if (is_alone || found.what != place::kind::balanced) return found;
     const auto why = bind_route_reason(session, bind, has_end);
     if (why == reason::read_balanced) return found;
@@ -70,7 +70,7 @@ bool is_allowed_after_failure(const request_message& item)
 }
 
 /// Returns where one message of a request must be served.
-place destination_of(routing_access session, const request_message& item, bool has_end)
+place destination_of(session_state& session, const request_message& item, bool has_end)
 {
     const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
     if (item.is_broken) return main;
@@ -78,8 +78,8 @@ place destination_of(routing_access session, const request_message& item, bool h
     case 'H': return {};
     case 'S':
         // The Sync goes to the node that has the request's writes or its failed transaction.
-        if (session.transaction().status() == 'E') return main;
-        return has_begun_on_main(session.transaction(), session.lease()) ? main : place{};
+        if (session.transaction.status() == 'E') return main;
+        return has_begun_on_main(session.transaction, session.lease) ? main : place{};
     case 'P':
         // A server that has the existing statement must reject the duplicate name. Use the primary,
         // since that statement may be a write.
@@ -97,8 +97,8 @@ place destination_of(routing_access session, const request_message& item, bool h
     if (item.type == 'B' && !is_taken) return destination_of_bind(session, item, has_end);
     if (!opened) return main;
     if (opened->node == portal::unplaced) return {};
-    if (is_still_failed(session.transaction(), session.work()) && !is_allowed_after_failure(item)) {
-        const auto* const owner = session.lease().connection_to(opened->node);
+    if (is_still_failed(session.transaction, session.work()) && !is_allowed_after_failure(item)) {
+        const auto* const owner = session.lease.connection_to(opened->node);
         if (owner && owner->status == 'T') {
             session.work().refuses_portal = true;
             return main;
@@ -122,11 +122,11 @@ int execute_count(const client& client, const unit& request)
 }
 
 /// Returns false if the message cannot go to the same node as the earlier ones.
-bool add_to_segment(routing_access session, place& destination, request_message& item, bool has_end)
+bool add_to_segment(session_state& session, place& destination, request_message& item, bool has_end)
 {
     auto required = destination_of(session, item, has_end);
     // A node ID that happens to be the primary's is treated as the primary.
-    if (required.what == place::kind::at_node && required.node == session.lease().main_node())
+    if (required.what == place::kind::at_node && required.node == session.lease.main_node())
         required.what = place::kind::main;
     if (item.type == 'B') item.reason = required.why.reason;
     return destination.narrow(required);
@@ -134,12 +134,12 @@ bool add_to_segment(routing_access session, place& destination, request_message&
 
 /// Decodes messages up to the first one that needs another server, or depends on the result of an
 /// earlier message. Sets `has_work` if any message needs a server.
-place read_segment(routing_access session, unit& request, bool& has_work)
+place read_segment(session_state& session, unit& request, bool& has_work)
 {
     place destination;
     bool has_changed_state = false;
     auto& items = session.work().items;
-    const auto bytes = session.client().input.bytes();
+    const auto bytes = session.client.input.bytes();
     for (std::size_t at = 0; at < request.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         bool starts_next_segment = has_changed_state && depends_on_session_state(header.type);
@@ -149,7 +149,7 @@ place read_segment(routing_access session, unit& request, bool& has_work)
             if (is_for_command(session.work(), item)) [[unlikely]] {
                 // Drivers put the Close of old statements in front of any request.
                 session.work().way.is_command =
-                    at == 0 || (!has_work && !session.transaction().is_open());
+                    at == 0 || (!has_work && !session.transaction.is_open());
                 if (session.work().way.is_command) break;
                 starts_next_segment = true;
             } else {
@@ -168,7 +168,7 @@ place read_segment(routing_access session, unit& request, bool& has_work)
         if ((item.type != 'S' && item.type != 'C') || item.is_broken) has_work = true;
         save_statement_name(session.work(), item);
         apply_message(session.work(), item);
-        has_changed_state |= changes_session_state(session.record(), item);
+        has_changed_state |= changes_session_state(session.record, item);
     }
     return destination;
 }
@@ -197,12 +197,12 @@ void assign_execute_reasons(const client& client, unit_at_work& work, bool is_fi
 
 }  // namespace
 
-unit_route route_extended(routing_access session, unit& request)
+unit_route route_extended(session_state& session, unit& request)
 {
     auto& work = session.work();
-    const bool is_first = !session.transaction().is_in_request();
+    const bool is_first = !session.transaction.is_in_request();
     work.way.is_pipeline =
-        !is_first || !request.has_end || execute_count(session.client(), request) > 1;
+        !is_first || !request.has_end || execute_count(session.client, request) > 1;
     work.refuses_portal &= !is_first;
     work.names.begin_segment();
     bool has_work = !request.is_whole || request.type == unit::kind::function_call;
@@ -215,23 +215,23 @@ unit_route route_extended(routing_access session, unit& request)
     }
     // Outside a transaction, a Sync or the Close of a statement needs no server.
     if (is_first && !has_work && request.has_end &&
-        (session.transaction().status() == 'I' || !session.lease().main_connection())) {
+        (session.transaction.status() == 'I' || !session.lease.main_connection())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
     const bool runs_code = std::ranges::any_of(work.items, [](const request_message& item) {
         return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
     });
-    if (is_first && runs_code) require_sql_prepared_statements(session.record(), work);
+    if (is_first && runs_code) require_sql_prepared_statements(session.record, work);
     // An oversized message, or one outside the extended protocol, is routed separately, after these
     // messages.
     if (request.bytes > 0) request.is_whole = true;
     work.way.has_end = is_first && request.has_end;
     unit_route route;
-    if (!request.is_whole || has_begun_on_main(session.transaction(), session.lease()))
+    if (!request.is_whole || has_begun_on_main(session.transaction, session.lease))
         where.what = std::max(where.what, place::kind::main);
     for (auto at = work.items.rbegin(); at != work.items.rend() && at->type != 'E'; ++at)
         at->is_after_executes = true;
-    if (where.what == place::kind::main) assign_execute_reasons(session.client(), work, is_first);
+    if (where.what == place::kind::main) assign_execute_reasons(session.client, work, is_first);
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/route/router.hpp"
 
 namespace pgtorii::core {
@@ -10,5 +10,5 @@ namespace pgtorii::core {
 
 /// Decodes a segment into unit_at_work::items and routes it to one node, which is a standby only
 /// if every statement allows that. Cuts the segment where a single node cannot serve it.
-unit_route route_extended(routing_access session, unit& request);
+unit_route route_extended(session_state& session, unit& request);
 }  // namespace pgtorii::core

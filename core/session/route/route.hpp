@@ -11,18 +11,18 @@ namespace pgtorii::core {
 /// Starts the routing of a new request. Its later segments (parts for one node), and routing after
 /// a wait, go on from there. `ahead_bytes` is the size of a pipelined request that follows the
 /// current one.
-inline void begin_routing(routing_access session, std::size_t ahead_bytes = 0)
+inline void begin_routing(session_state& session, std::size_t ahead_bytes = 0)
 {
     auto& way = session.work().way;
     way.has_waited = way.has_chosen_node = way.has_checked_state = way.has_checked_memcached =
         false;
-    way.catalog_revision = session.client().catalog().revision();
-    session.causal().take_ticket(session.record().tracker, ahead_bytes);
+    way.catalog_revision = session.client.catalog().revision();
+    session.causal.take_ticket(session.record.tracker, ahead_bytes);
 }
 
 /// Shortens `request` to its first segment if no single node can serve all of it. The route is
 /// final unless must_wait() returns true for it.
-inline unit_route route_request(routing_access session, unit& request,
+inline unit_route route_request(session_state& session, unit& request,
                                 const analyzed_request& analyzed)
 {
     using enum analyzed_request::kind;
@@ -38,7 +38,7 @@ inline unit_route route_request(routing_access session, unit& request,
 }
 
 /// Analyzes and routes a segment, or a request that has waited.
-inline unit_route analyze_and_route(routing_access session, unit& request)
+inline unit_route analyze_and_route(session_state& session, unit& request)
 {
     return route_request(session, request, analyze_request(session, request));
 }

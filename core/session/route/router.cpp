@@ -21,22 +21,22 @@ using routing::target;
 namespace {
 
 /// Returns the logical timestamp (ticket) that a standby must have replayed to run a statement.
-std::uint64_t ticket_needed_by(routing_access session, const routing::query_facts& text,
+std::uint64_t ticket_needed_by(session_state& session, const routing::query_facts& text,
                                const routing::query_facts_ptr& prepared,
                                const routing::catalog_facts* catalog)
 {
     const auto& first = text.first();
     if (first.destination != routing::destination::balanced && !prepared) return 0;
     // One snapshot serves all reads of the transaction, and the later ones are not known yet.
-    if (const auto& tracker = session.record().tracker; tracker.is_repeatable_read())
-        return tracker.has_standby_snapshot() ? 0 : session.causal().ticket();
+    if (const auto& tracker = session.record.tracker; tracker.is_repeatable_read())
+        return tracker.has_standby_snapshot() ? 0 : session.causal.ticket();
     // The catalog's list of tables does not cover the arguments of EXECUTE, or a query that is
     // given as a string.
     const auto& run = prepared ? routing::content_of(prepared)->first() : first;
     const bool has_all_tables = !run.runs_texts && !run.effects_unknown &&
                                 (!prepared || routing::has_no_catalog_names(text)) &&
-                                !session.effects().facts_may_be_stale();
-    return session.causal().ticket_for(has_all_tables ? catalog : nullptr);
+                                !session.effects.facts_may_be_stale();
+    return session.causal.ticket_for(has_all_tables ? catalog : nullptr);
 }
 
 /// Returns true for the statement kinds that are routed by their content, and so need catalog
@@ -54,44 +54,44 @@ bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
     }
 }
 
-void ask_for_altered(analysis_access session, const routing::query_facts& ddl)
+void ask_for_altered(session_state& session, const routing::query_facts& ddl)
 {
-    const auto query = query_for_altered(session.client(), ddl);
+    const auto query = query_for_altered(session.client, ddl);
     if (query && lacks_facts(session, query)) session.work().question = query;
 }
 
-routing::session_traits traits_for(routing_access session, const routing::query_facts_ptr& facts,
+routing::session_traits traits_for(session_state& session, const routing::query_facts_ptr& facts,
                                    std::string_view sql, const routing::query_facts_ptr& prepared,
                                    bool is_extended)
 {
     auto& work = session.work();
     auto& home = session.home();
-    auto traits = session.record().tracker.traits();
+    auto traits = session.record.tracker.traits();
     traits.session_pinned =
-        traits.session_pinned || !session.record().settings.is_certain() ||
-        session.lease().is_exclusive ||
-        (has_unknown_primary_state(session.lease(), session.effects()) &&
+        traits.session_pinned || !session.record.settings.is_certain() ||
+        session.lease.is_exclusive ||
+        (has_unknown_primary_state(session.lease, session.effects) &&
          (work.way.has_checked_state ||
-          !may_check_primary(session.record(), session.transaction(), session.lease())));
-    const auto& settings = *session.client().settings;
-    traits.password_unknown = session.lease().is_exclusive;
+          !may_check_primary(session.record, session.transaction, session.lease)));
+    const auto& settings = *session.client.settings;
+    traits.password_unknown = session.lease.is_exclusive;
     traits.in_pipeline = is_extended && work.way.is_pipeline &&
                          settings.pin_unknown_functions != config::unknown_function_policy::trust;
     traits.prepared = prepared.get();
     traits.catalog = catalog_of(session, facts, prepared);
     // Statements that are routed together run on one node, perhaps with one snapshot, so it must
     // have replayed what any of them needs.
-    if (session.causal().is_on())
+    if (session.causal.is_on())
         work.way.needed_ticket = std::max(
             work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, traits.catalog));
     traits.is_not_replayed = !choose_read_node(session);
     traits.balanced_node = work.way.read_node;
     traits.is_remembered_write = !session.cluster().remembered_writes.is_empty() &&
-                                 is_remembered_write(session.client(), session.record(), sql);
-    if (session.client().rules()->parameters().disable_load_balance_on_write ==
+                                 is_remembered_write(session.client, session.record, sql);
+    if (session.client.rules()->parameters().disable_load_balance_on_write ==
         config::write_effect::dml_adaptive_global) {
         traits.table_clock = &session.cluster().tables;
-        traits.database = session.client().database();
+        traits.database = session.client.database();
         traits.now = home.loop.now();
     }
     if (traits.in_transaction) {
@@ -103,25 +103,25 @@ routing::session_traits traits_for(routing_access session, const routing::query_
 
 }  // namespace
 
-const routing::catalog_facts* catalog_of(analysis_access session,
+const routing::catalog_facts* catalog_of(session_state& session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared)
 {
-    if (!is_balancing_query(session.lease(), *facts)) return nullptr;
+    if (!is_balancing_query(session.lease, *facts)) return nullptr;
     const auto kind = facts->first().kind;
     const bool is_name =
         kind == routing::statement_kind::execute || kind == routing::statement_kind::deallocate;
     if (is_name && !prepared) return nullptr;
     const auto& content = routing::content_of(is_name ? prepared : facts);
-    if (!content || !session.client().pool) return nullptr;
+    if (!content || !session.client.pool) return nullptr;
     return facts_of(session, content);
 }
 
-routing::decision decide_route(routing_access session, const routing::query_facts_ptr& facts,
+routing::decision decide_route(session_state& session, const routing::query_facts_ptr& facts,
                                std::string_view sql, bool is_extended)
 {
     const auto prepared =
-        facts->names_statements ? prepared_facts(session.record(), *facts) : nullptr;
+        facts->names_statements ? prepared_facts(session.record, *facts) : nullptr;
     // DEALLOCATE is answered locally: only the session knows all of its prepared statements, while
     // each server has just those that it needed.
     const bool is_deallocate = prepared && !is_extended && !facts->is_multi() &&
@@ -131,23 +131,23 @@ routing::decision decide_route(routing_access session, const routing::query_fact
     session.work().way.plain_read =
         routing::is_read_without_code(*facts, traits.catalog) ? facts.get() : nullptr;
     const auto decided =
-        routing::decide(*facts, traits, *session.cluster().view, *session.client().rules());
+        routing::decide(*facts, traits, *session.cluster().view, *session.client.rules());
     if (decided.reason == reason::not_replayed)
         session.work().way.may_wait_for_replay = waits_for_replay(session);
     if (!traits.catalog && !session.work().question) {
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
             session.work().question = content;
-        else if (session.client().settings->load_balance_driver_transactions)
+        else if (session.client.settings->load_balance_driver_transactions)
             ask_for_altered(session, *facts);
     }
     return decided;
 }
 
-unit_route resolve(routing_access session, routing::decision decision)
+unit_route resolve(session_state& session, routing::decision decision)
 {
     auto& work = session.work();
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     unit_route route{.node = lease.main_node(), .choice = decision};
     if (lease.is_exclusive && route.choice.target == target::balanced)
         route.choice.target = target::primary;
@@ -161,15 +161,15 @@ unit_route resolve(routing_access session, routing::decision decision)
     return route;
 }
 
-bool wants_primary_checked(analysis_access session, const unit_route& route)
+bool wants_primary_checked(session_state& session, const unit_route& route)
 {
-    if (!has_unknown_primary_state(session.lease(), session.effects()) ||
-        !may_check_primary(session.record(), session.transaction(), session.lease()) ||
-        session.record().tracker.is_pinned_for_certain()) {
+    if (!has_unknown_primary_state(session.lease, session.effects) ||
+        !may_check_primary(session.record, session.transaction, session.lease) ||
+        session.record.tracker.is_pinned_for_certain()) {
         return false;
     }
     // A rollback could restore state that the check has found to be gone.
-    if (session.transaction().status() != 'I' && session.record().tracker.has_known_state())
+    if (session.transaction.status() != 'I' && session.record.tracker.has_known_state())
         return false;
     // The check takes the snapshot, which must not precede these statements.
     const auto precedes_snapshot = [](const request_message& item) {
@@ -179,16 +179,16 @@ bool wants_primary_checked(analysis_access session, const unit_route& route)
                facts.kind == statement_kind::lock ||
                (facts.kind == statement_kind::set && routing::is_transaction_setting(facts.name));
     };
-    if (session.transaction().status() != 'I' &&
+    if (session.transaction.status() != 'I' &&
         std::ranges::any_of(session.work().items, precedes_snapshot))
         return false;
-    if (route.choice.target == target::balanced) return route.node != session.lease().main_node();
+    if (route.choice.target == target::balanced) return route.node != session.lease.main_node();
     const auto& facts = session.work().facts;
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
     const bool has_others = session.cluster().view->nodes.size() > 1;
-    if (session.cluster().cache) return is_read && !session.transaction().may_have_written();
-    return is_read && session.transaction().status() == 'I' && has_others &&
+    if (session.cluster().cache) return is_read && !session.transaction.may_have_written();
+    return is_read && session.transaction.status() == 'I' && has_others &&
            route.choice.reason == reason::session_pinned;
 }
 
@@ -201,16 +201,16 @@ bool has_standby_to_check(const transaction& transaction, const lease& lease)
            });
 }
 
-bool must_check_state(analysis_access session, const unit_route& route)
+bool must_check_state(session_state& session, const unit_route& route)
 {
-    if (!session.effects().may_have_unknown_state() || session.work().way.has_checked_state ||
-        session.lease().is_exclusive)
+    if (!session.effects.may_have_unknown_state() || session.work().way.has_checked_state ||
+        session.lease.is_exclusive)
         return false;
-    return has_standby_to_check(session.transaction(), session.lease()) ||
+    return has_standby_to_check(session.transaction, session.lease) ||
            wants_primary_checked(session, route);
 }
 
-bool must_wait(routing_access session, const unit_route& route)
+bool must_wait(session_state& session, const unit_route& route)
 {
     if (must_check_state(session, route) || must_review_node(session)) return true;
     return !session.work().way.has_waited &&
@@ -248,15 +248,15 @@ int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::
     return node;
 }
 
-std::vector<std::string> explain_route(routing_access session)
+std::vector<std::string> explain_route(session_state& session)
 {
     const auto& command = session.work().facts->first();
     if (!command.inner) return {};
-    const auto prepared = prepared_facts(session.record(), *command.inner);
+    const auto prepared = prepared_facts(session.record, *command.inner);
     const auto traits = traits_for(session, command.inner, command.value, prepared, false);
     const auto route = resolve(session, decide_route(session, command.inner, command.value, false));
-    const auto verdicts = routing::explain(*command.inner, traits, *session.cluster().view,
-                                           *session.client().rules());
+    const auto verdicts =
+        routing::explain(*command.inner, traits, *session.cluster().view, *session.client.rules());
     const bool has_node = route.choice.target != target::local;
     auto lines = routing::lines_of(route.choice, has_node ? route.node : -1, verdicts);
     const bool is_on_primary = route.choice.target != target::balanced;
@@ -270,25 +270,25 @@ std::vector<std::string> explain_route(routing_access session)
     return lines;
 }
 
-int fallback_standby(routing_access session)
+int fallback_standby(session_state& session)
 {
-    if (session.transaction().status() != 'I' || session.lease().is_exclusive) return -1;
+    if (session.transaction.status() != 'I' || session.lease.is_exclusive) return -1;
     for (const auto& node : session.cluster().view->nodes) {
         const bool may_serve = node.id != session.cluster().view->primary &&
-                               can_serve_reads(session.cluster(), session.lease(), node.id) &&
-                               !node.is_closed && !session.client().rules()->is_late(node);
+                               can_serve_reads(session.cluster(), session.lease, node.id) &&
+                               !node.is_closed && !session.client.rules()->is_late(node);
         if (may_serve && session.cluster().has_replayed(node.id, session.work().way.needed_ticket))
             return node.id;
     }
     return -1;
 }
 
-bool reroute_to_standby(routing_access session, unit_route& route)
+bool reroute_to_standby(session_state& session, unit_route& route)
 {
     const int spare = fallback_standby(session);
     if (spare < 0) return false;
     route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
-    if (route.node < 0 || route.node == session.lease().main_node() ||
+    if (route.node < 0 || route.node == session.lease.main_node() ||
         !session.cluster().has_replayed(route.node, session.work().way.needed_ticket))
         route.node = session.work().way.read_node = spare;
     route.choice.target = routing::target::balanced;
@@ -309,7 +309,7 @@ bool is_route_outdated(const client& client, const transaction& transaction, con
            !is_read_for_any_standby(route.choice.reason);
 }
 
-unit_route route_query(routing_access session, std::string_view sql)
+unit_route route_query(session_state& session, std::string_view sql)
 {
     const auto& facts = session.work().facts;
     if (facts->is_plain_read) return resolve(session, decide_route(session, facts, sql, false));
@@ -320,8 +320,8 @@ unit_route route_query(routing_access session, std::string_view sql)
         const auto inner = resolve(session, decide_route(session, first.inner, first.value, false));
         if (must_wait(session, inner)) return inner;
     }
-    if (const int node = node_of_cursor(session.lease(), session.work(), *facts);
-        node >= 0 && !is_still_failed(session.transaction(), session.work()))
+    if (const int node = node_of_cursor(session.lease, session.work(), *facts);
+        node >= 0 && !is_still_failed(session.transaction, session.work()))
         return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
     return resolve(session, decide_route(session, facts, sql, false));
 }

@@ -23,26 +23,26 @@ bool is_accepted_everywhere(std::string_view name)
 
 }  // namespace
 
-void route_setup(routing_access session, const unit& request, unit_route& route)
+void route_setup(session_state& session, const unit& request, unit_route& route)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     const auto& rules = *client.rules();
     const auto statement = sole_statement_of(client.unread(), session.work(), request);
     if (!statement || route.choice.reason != routing::reason::statement_kind) return;
     const auto& set = statement->facts->first();
     if (set.kind != routing::statement_kind::set || set.change != routing::setting_change::set ||
         set.is_from_current || set.effects_unknown || !is_accepted_everywhere(set.name) ||
-        !session.record().settings.can_record(statement->sql))
+        !session.record.settings.can_record(statement->sql))
         return;
     // With `always`, a SET keeps all later reads on the primary.
     const bool may_leave_primary =
         rules.is_balancing() &&
         rules.parameters().disable_load_balance_on_write != config::write_effect::always &&
-        !session.lease().is_exclusive && !session.record().tracker.is_pinned() &&
-        !session.effects().may_have_unknown_state();
+        !session.lease.is_exclusive && !session.record.tracker.is_pinned() &&
+        !session.effects.may_have_unknown_state();
     const int node = session.work().way.read_node;
-    if (!may_leave_primary || node == session.lease().main_node() ||
-        !can_serve_reads(session.cluster(), session.lease(), node) ||
+    if (!may_leave_primary || node == session.lease.main_node() ||
+        !can_serve_reads(session.cluster(), session.lease, node) ||
         rules.is_late(session.cluster().view->nodes[static_cast<std::size_t>(node)]))
         return;
     route = {.node = node, .choice = {routing::target::balanced, routing::reason::read_balanced}};

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 // Spares the primary the SETs with which applications begin each session, for
 // load_balance_driver_transactions. Until the session first writes, they run on its standby. The
@@ -9,13 +9,13 @@
 namespace pgtorii::core {
 
 /// Returns true between transactions, until the session first writes.
-inline bool is_setting_up(inspection_access session)
+inline bool is_setting_up(const session_state& session)
 {
-    return session.client().settings->load_balance_driver_transactions &&
-           !session.record().tracker.has_session_written() && session.transaction().status() == 'I';
+    return session.client.settings->load_balance_driver_transactions &&
+           !session.record.tracker.has_session_written() && session.transaction.status() == 'I';
 }
 
 /// Sends a request to the session's standby if it is a SET that every server accepts alike.
-void route_setup(routing_access session, const unit& request, unit_route& route);
+void route_setup(session_state& session, const unit& request, unit_route& route);
 
 }  // namespace pgtorii::core

@@ -21,18 +21,17 @@ namespace pgtorii::core {
 namespace {
 
 /// Returns the query that a statement runs: for EXECUTE, the prepared one.
-routing::query_facts_ptr query_run_by(analysis_access session,
-                                      const routing::query_facts_ptr& facts)
+routing::query_facts_ptr query_run_by(session_state& session, const routing::query_facts_ptr& facts)
 {
     const auto prepared = facts->first().kind == routing::statement_kind::execute
-                              ? prepared_facts(session.record(), *facts)
+                              ? prepared_facts(session.record, *facts)
                               : nullptr;
     return routing::content_of(prepared ? prepared : facts);
 }
 
 /// Returns the tables and views that a query uses: by the catalog cache if it knows them, else as
 /// written.
-std::vector<std::string> tables_used_by(analysis_access session,
+std::vector<std::string> tables_used_by(session_state& session,
                                         const routing::query_facts_ptr& facts)
 {
     const auto query = query_run_by(session, facts);
@@ -52,7 +51,7 @@ std::vector<std::string> tables_used_by(analysis_access session,
 }
 
 /// Records the tables that a read on a standby reaches through a parent.
-void note_members(analysis_access session, const routing::query_facts_ptr& facts)
+void note_members(session_state& session, const routing::query_facts_ptr& facts)
 {
     const auto query = query_run_by(session, facts);
     const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
@@ -67,7 +66,7 @@ void note_members(analysis_access session, const routing::query_facts_ptr& facts
 }
 
 /// Returns true for DO, dynamic SQL and other code whose tables are not known.
-bool may_use_any_table(analysis_access session, const routing::query_facts_ptr& facts)
+bool may_use_any_table(session_state& session, const routing::query_facts_ptr& facts)
 {
     const auto query = query_run_by(session, facts);
     const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
@@ -80,7 +79,7 @@ bool may_use_any_table(analysis_access session, const routing::query_facts_ptr& 
 
 /// Like tables_used_by(), with the former members of their trees that the transaction has read.
 /// Returns nullopt if the query may use any table.
-std::optional<std::vector<std::string>> tables_used_again_by(analysis_access session,
+std::optional<std::vector<std::string>> tables_used_again_by(session_state& session,
                                                              const routing::query_facts_ptr& facts)
 {
     if (!facts || may_use_any_table(session, facts)) return std::nullopt;
@@ -88,7 +87,7 @@ std::optional<std::vector<std::string>> tables_used_again_by(analysis_access ses
     const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
     // No lookup is made once the transaction may have run DDL itself. A name can then stand for any
     // view or parent.
-    if (!catalog && routing::needs_catalog(*query) && session.client().catalog().is_relied_on())
+    if (!catalog && routing::needs_catalog(*query) && session.client.catalog().is_relied_on())
         return std::nullopt;
     auto tables = tables_used_by(session, facts);
     if (catalog) session.work().standby.add_members(catalog->trees, tables);
@@ -96,14 +95,14 @@ std::optional<std::vector<std::string>> tables_used_again_by(analysis_access ses
 }
 
 /// Records the relations that DDL names. The catalog cache may know their schemas and partitions.
-void note_altered(analysis_access session, const routing::query_facts& ddl)
+void note_altered(session_state& session, const routing::query_facts& ddl)
 {
-    auto& record = session.client().catalog().altered_tables;
+    auto& record = session.client.catalog().altered_tables;
     auto& change = session.work().altering;
-    const auto query = query_for_altered(session.client(), ddl);
+    const auto query = query_for_altered(session.client, ddl);
     const auto* const catalog = query ? applicable_facts_of(session, query) : nullptr;
-    const bool is_resolved = catalog && catalog->tables_are_all && !ddl.is_multi() &&
-                             !session.effects().catalog.has_ddl();
+    const bool is_resolved =
+        catalog && catalog->tables_are_all && !ddl.is_multi() && !session.effects.catalog.has_ddl();
     for (const auto& statement : ddl.statements) {
         for (const auto& name : statement.altered) {
             const auto is_named = [&name](const std::string& table) {
@@ -123,13 +122,13 @@ void note_altered(analysis_access session, const routing::query_facts& ddl)
     for (const auto& each : catalog->trees) change.add(record, each);
 }
 
-void note_alterations(analysis_access session, const routing::query_facts_ptr& facts)
+void note_alterations(session_state& session, const routing::query_facts_ptr& facts)
 {
     note_altered(session, *facts);
     const bool may_truncate = facts->runs_hidden_code || !facts->first().altered.empty();
     if (const auto* const catalog = may_truncate ? applicable_facts_of(session, facts) : nullptr) {
         for (const auto& each : catalog->truncated_tables)
-            session.work().altering.add(session.client().catalog().altered_tables, each);
+            session.work().altering.add(session.client.catalog().altered_tables, each);
     }
 }
 
@@ -209,16 +208,16 @@ routing::query_facts_ptr query_for_altered(const client& client, const routing::
     return sql.empty() ? nullptr : client.home.facts.find_or_analyze(sql, client.text_rules);
 }
 
-void add_standby_traits(analysis_access session, const routing::query_facts_ptr& facts,
+void add_standby_traits(session_state& session, const routing::query_facts_ptr& facts,
                         std::string_view sql, routing::session_traits& traits)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     auto& work = session.work();
     if (!traits.transaction_shareable || traits.has_standby_snapshot ||
         routing::begins_or_ends(facts->first()))
         return;
     if (traits.transaction_isolation == routing::isolation::repeatable_read) {
-        work.standby.note_first_query(statement_fingerprint(client, session.record(), sql));
+        work.standby.note_first_query(statement_fingerprint(client, session.record, sql));
         traits.is_remembered_transaction =
             client.catalog().primary_transactions.contains(work.standby.first_query());
     }
@@ -233,10 +232,10 @@ void add_standby_traits(analysis_access session, const routing::query_facts_ptr&
         });
 }
 
-void note_tables(analysis_access session, const routing::query_facts_ptr& facts, bool is_on_primary)
+void note_tables(session_state& session, const routing::query_facts_ptr& facts, bool is_on_primary)
 {
-    const auto& client = session.client();
-    const auto& tracker = session.record().tracker;
+    const auto& client = session.client;
+    const auto& tracker = session.record.tracker;
     auto& work = session.work();
     if (!facts->is_multi() && routing::begins_or_ends(facts->first())) return;
     if (is_on_primary && !facts->is_plain_read) note_alterations(session, facts);
@@ -244,7 +243,7 @@ void note_tables(analysis_access session, const routing::query_facts_ptr& facts,
                            &routing::statement_facts::kind) > 0)
         work.standby.note_rollback_to_savepoint();
     // A snapshot's standby keeps its locks.
-    if (session.transaction().status() != 'T' || tracker.is_repeatable_read()) return;
+    if (session.transaction.status() != 'T' || tracker.is_repeatable_read()) return;
     if (is_on_primary) {
         if (work.standby.has_reads() ||
             routing::may_share_transaction(tracker.traits(), *client.rules()))
@@ -258,29 +257,28 @@ void note_tables(analysis_access session, const routing::query_facts_ptr& facts,
     note_members(session, facts);
 }
 
-std::optional<protocol::pg_error> conflict_of(analysis_access session, const unit& request,
+std::optional<protocol::pg_error> conflict_of(session_state& session, const unit& request,
                                               const server_link& link)
 {
     const auto& work = session.work();
-    const auto& tracker = session.record().tracker;
-    if (tracker.unit_ends_transaction() || session.transaction().status() == 'I')
-        return std::nullopt;
-    const auto queries = queries_started_by(session.client(), work, request);
+    const auto& tracker = session.record.tracker;
+    if (tracker.unit_ends_transaction() || session.transaction.status() == 'I') return std::nullopt;
+    const auto queries = queries_started_by(session.client, work, request);
     // In a failed transaction, the server itself rejects the first statement, and skips the rest.
     const bool may_recover =
         queries.empty() || !queries.front() ||
         queries.front()->first().kind == routing::statement_kind::rollback_to_savepoint ||
-        (session.transaction().is_in_request() && work.now.may_end_failed_state);
-    if (session.transaction().status() == 'E' && !may_recover) return std::nullopt;
+        (session.transaction.is_in_request() && work.now.may_end_failed_state);
+    if (session.transaction.status() == 'E' && !may_recover) return std::nullopt;
     if (tracker.has_standby_snapshot()) {
-        const bool conflicts = link.node() == session.lease().main_node() &&
+        const bool conflicts = link.node() == session.lease.main_node() &&
                                std::ranges::any_of(queries, needs_snapshot);
-        return conflicts ? std::optional{snapshot_conflict(session.lease())} : std::nullopt;
+        return conflicts ? std::optional{snapshot_conflict(session.lease)} : std::nullopt;
     }
     for (const auto& each : queries) {
         const auto table =
             work.standby.find_altered(tables_used_again_by(session, each),
-                                      session.client().catalog().altered_tables, work.altering);
+                                      session.client.catalog().altered_tables, work.altering);
         if (!table) continue;
         return protocol::pg_error{
             .sqlstate = "40001",
@@ -293,12 +291,12 @@ std::optional<protocol::pg_error> conflict_of(analysis_access session, const uni
     return std::nullopt;
 }
 
-bool refuse_conflict(routing_access session, const unit& request, const server_link& link)
+bool refuse_conflict(session_state& session, const unit& request, const server_link& link)
 {
     auto error = conflict_of(session, request, link);
     if (!error) return false;
-    auto& client = session.client();
-    if (session.record().tracker.has_standby_snapshot() && joined_connection(session.lease())) {
+    auto& client = session.client;
+    if (session.record.tracker.has_standby_snapshot() && joined_connection(session.lease)) {
         remember_transaction(client, session.work());
         client.write_log(
             config::message_level::log,
@@ -306,7 +304,7 @@ bool refuse_conflict(routing_access session, const unit& request, const server_l
                  "REPEATABLE READ transactions that begin like this one now stay on the primary",
              .detail =
                  fmt::format("It needed the primary for: {}",
-                             runtime::log::beginning_of(unsent_text(client, session.record())))});
+                             runtime::log::beginning_of(unsent_text(client, session.record)))});
     }
     client.refuse(std::move(*error));
     return true;
@@ -317,17 +315,17 @@ void remember_transaction(const client& client, const unit_at_work& work)
     client.catalog().primary_transactions.remember(work.standby.first_query());
 }
 
-void leave_idle_standby(analysis_access session)
+void leave_idle_standby(session_state& session)
 {
     auto& work = session.work();
-    const auto* const standby = joined_connection(session.lease());
-    if (!standby || !standby->ledger.is_idle() || session.record().tracker.has_standby_snapshot())
+    const auto* const standby = joined_connection(session.lease);
+    if (!standby || !standby->ledger.is_idle() || session.record.tracker.has_standby_snapshot())
         return;
     const auto* const unnamed = work.portals.find({});
     if ((work.standby.may_have_unfinished_named() && work.portals.has_named_on(standby->node())) ||
         (unnamed && unnamed->node == standby->node() && work.standby.has_unfinished_portal()))
         return;
-    leave_standby(session.home(), session.lease(), work);
+    leave_standby(session.home(), session.lease, work);
 }
 
 }  // namespace pgtorii::core

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <optional>
 #include <string_view>
@@ -14,27 +14,26 @@ namespace pgtorii::core {
 routing::query_facts_ptr query_for_altered(const client& client, const routing::query_facts& ddl);
 
 /// Adds the routing inputs that depend on other transactions.
-void add_standby_traits(analysis_access session, const routing::query_facts_ptr& facts,
+void add_standby_traits(session_state& session, const routing::query_facts_ptr& facts,
                         std::string_view sql, routing::session_traits& traits);
 
 /// Records the tables of a statement that is sent to a server, or answered from the query cache,
 /// for load_balance_driver_transactions.
-void note_tables(analysis_access session, const routing::query_facts_ptr& facts,
-                 bool is_on_primary);
+void note_tables(session_state& session, const routing::query_facts_ptr& facts, bool is_on_primary);
 
 /// Returns false if conflict_of() would find nothing, whatever the request.
-inline bool may_conflict(inspection_access session)
+inline bool may_conflict(const session_state& session)
 {
-    return session.record().tracker.has_standby_snapshot() ||
+    return session.record.tracker.has_standby_snapshot() ||
            (session.work().standby.has_reads() &&
-            session.work().standby.may_be_outdated(session.client().catalog().altered_tables));
+            session.work().standby.may_be_outdated(session.client.catalog().altered_tables));
 }
 /// Returns the error for an analyzed request or segment that must not run on `link`: its snapshot
 /// is on another server, or it uses a table that has been altered since the transaction read it.
-std::optional<protocol::pg_error> conflict_of(analysis_access session, const unit& request,
+std::optional<protocol::pg_error> conflict_of(session_state& session, const unit& request,
                                               const server_link& link);
 /// Returns true if the request has a conflict, and gives the client that refusal.
-bool refuse_conflict(routing_access session, const unit& request, const server_link& link);
+bool refuse_conflict(session_state& session, const unit& request, const server_link& link);
 
 /// Keeps later transactions on the primary if they begin like this one, whose snapshot is on a
 /// standby.
@@ -42,6 +41,6 @@ void remember_transaction(const client& client, const unit_at_work& work);
 
 /// Rolls back the transaction's part on a standby that it has not used for a while, because its
 /// locks hold up replay. A snapshot or a portal keeps it.
-void leave_idle_standby(analysis_access session);
+void leave_idle_standby(session_state& session);
 
 }  // namespace pgtorii::core

@@ -19,12 +19,12 @@ bool may_have_time_parameter(const client& client, const request_message& bind)
 
 }  // namespace
 
-void add_transaction_traits(analysis_access session, std::string_view sql, bool is_extended,
+void add_transaction_traits(session_state& session, std::string_view sql, bool is_extended,
                             routing::session_traits& traits)
 {
     const auto& work = session.work();
-    const auto& settings = *session.client().settings;
-    auto& tracker = session.record().tracker;
+    const auto& settings = *session.client.settings;
+    auto& tracker = session.record.tracker;
     // A setting that did not count as a write starts to count if a reload has disabled both
     // causal_reads and load_balance_after_set_config.
     if (tracker.has_chosen_tenant() && !traits.transaction_written &&
@@ -35,32 +35,30 @@ void add_transaction_traits(analysis_access session, std::string_view sql, bool 
     if (traits.is_remembered_write && first.kind != routing::statement_kind::explain_route)
         tracker.keep_transaction();
     if (first.destination == routing::destination::all || routing::writes_rows(first) ||
-        traits.balanced_node == session.transaction().node())
+        traits.balanced_node == session.transaction.node())
         return;
     traits.has_time_literal =
         routing::may_have_time_literal(sql) ||
         (is_extended && work.way.is_single_statement &&
-         may_have_time_parameter(session.client(),
+         may_have_time_parameter(session.client,
                                  *std::ranges::find(work.items, 'B', &request_message::type)));
 }
 
-routing::reason bind_route_reason(analysis_access session, const request_message& bind,
-                                  bool has_end)
+routing::reason bind_route_reason(session_state& session, const request_message& bind, bool has_end)
 {
     using enum routing::reason;
-    const auto& client = session.client();
-    if (session.record().tracker.is_repeatable_read())
-        return read_balanced;  // one server has it all
-    if (session.transaction().status() != 'I')
+    const auto& client = session.client;
+    if (session.record.tracker.is_repeatable_read()) return read_balanced;  // one server has it all
+    if (session.transaction.status() != 'I')
         return may_have_time_parameter(client, bind) ? transaction_time : read_balanced;
     // One server runs all statements that arrive together.
-    if (has_end && !(session.transaction().is_in_request() && session.work().now.has_executed))
+    if (has_end && !(session.transaction.is_in_request() && session.work().now.has_executed))
         return read_balanced;
     if (!has_end && !client.settings->load_balance_read_write_transactions)
         return client.settings->load_balance_driver_transactions ? transaction_may_write
                                                                  : transaction_batched;
     const auto& facts = bind.statement->facts;
-    const auto prepared = prepared_facts(session.record(), *facts);
+    const auto prepared = prepared_facts(session.record, *facts);
     routing::session_traits traits;
     traits.prepared = prepared.get();
     if (client.pool)

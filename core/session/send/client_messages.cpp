@@ -112,22 +112,22 @@ void emulate_earlier_reads(session_home& home, const transaction& transaction,
 
 }  // namespace
 
-void record_effects(send_access session, server_link& link, const routing::verdict& verdict)
+void record_effects(session_state& session, server_link& link, const routing::verdict& verdict)
 {
     note_verdict(session, link, verdict);
     auto& work = session.work();
     if (!verdict.only_reads || verdict.leaves(~unsigned{routing::verdict::recorded_settings}))
         work.reads.note_effect();
-    if (link.node() != session.lease().main_node()) return;
+    if (link.node() != session.lease.main_node()) return;
     if (work.commit.is_enabled()) {
         work.commit.note_verdict(verdict);
         if ((verdict.runs_code || !routing::is_unlikely(verdict.doubt)) &&
             verdict.writes != routing::extent::nothing) {
-            session.record().tracker.note_hidden_write();
+            session.record.tracker.note_hidden_write();
             work.retry_buffer.forbid_retry_on_primary();
         }
     }
-    if (verdict.touches_data) session.transaction().note_write();
+    if (verdict.touches_data) session.transaction.note_write();
     note_written(session, verdict);
     if (verdict.touches_data && session.cluster().cache)
         session.cluster().cache->writers.add(link.backend_pid, session.home().loop.now());
@@ -136,11 +136,11 @@ void record_effects(send_access session, server_link& link, const routing::verdi
 namespace {
 
 /// Records the effects and the expected reply of a FunctionCall.
-void note_function_call_sent(send_access session, server_link& link, std::uint32_t function)
+void note_function_call_sent(session_state& session, server_link& link, std::uint32_t function)
 {
-    if (session.lease().links.size() > 1 && !link.ledger.is_skipping())
+    if (session.lease.links.size() > 1 && !link.ledger.is_skipping())
         end_request_elsewhere(session, &link);
-    session.record().tracker.sent_unknown();
+    session.record.tracker.sent_unknown();
     // The effects of any other function OID are unknown.
     if (is_large_object_function(function)) {
         record_effects(
@@ -148,7 +148,7 @@ void note_function_call_sent(send_access session, server_link& link, std::uint32
             {.state = 0, .catalog = routing::catalog_effect::none, .doubt = routing::doubt::none});
     } else {
         pin(session, "a function call",
-            session.lease().shares_connections() ? pin_end::discard : pin_end::audit);
+            session.lease.shares_connections() ? pin_end::discard : pin_end::audit);
         record_effects(session, link, {});
     }
     link.ledger.expect(protocol::expected_kind::function_call);
@@ -157,7 +157,7 @@ void note_function_call_sent(send_access session, server_link& link, std::uint32
 
 /// Records the effects of a Bind, at which the planner runs functions and resolves names. An
 /// Execute that follows at once records them instead.
-void note_bind(send_access session, server_link& link, const request_message& item)
+void note_bind(session_state& session, server_link& link, const request_message& item)
 {
     if (!item.statement || !item.statement->facts) return;
     const auto& items = session.work().items;
@@ -173,53 +173,53 @@ void note_bind(send_access session, server_link& link, const request_message& it
     if (routing::needs_catalog(*content))
         record_effects(
             session, link,
-            possible_effects(session, content, link.node() == session.lease().main_node()));
-    else if (link.node() == session.lease().main_node())
+            possible_effects(session, content, link.node() == session.lease.main_node()));
+    else if (link.node() == session.lease.main_node())
         note_written(session, possible_effects(session, content));  // FETCH may run the portal
 }
 
 /// Returns the possible effects of an Execute whose portal no known Bind has opened. The portal may
 /// be an SQL cursor, belong to a statement that code has prepared, or not exist.
-routing::verdict effects_of_unknown_portal(inspection_access session, const server_link& link)
+routing::verdict effects_of_unknown_portal(const session_state& session, const server_link& link)
 {
     routing::verdict found{.doubt = routing::doubt::unresolved_name};
     const bool has_run_code = link.residue.has(residue::names_by_code) ||
                               link.residue.has(residue::unknown_state) ||
-                              session.record().tracker.is_pinned();
-    const bool can_only_fail = session.transaction().status() == 'I' && !has_run_code &&
-                               !session.pinning().is_pinned() && !session.pinning().has_state() &&
-                               cannot_see_custom_settings(session.transaction(), session.work());
+                              session.record.tracker.is_pinned();
+    const bool can_only_fail = session.transaction.status() == 'I' && !has_run_code &&
+                               !session.pinning.is_pinned() && !session.pinning.has_state() &&
+                               cannot_see_custom_settings(session.transaction, session.work());
     if (can_only_fail) found.state = 0;
     return found;
 }
 
 /// Counts and logs an Execute, and records its effects.
-void note_execute(send_access session, server_link& link, const request_message& item)
+void note_execute(session_state& session, server_link& link, const request_message& item)
 {
     auto& work = session.work();
-    if (session.client().settings->log_statement && item.statement &&
+    if (session.client.settings->log_statement && item.statement &&
         !work.retry_buffer.is_retrying())
-        session.client().log_statement(item.statement->text);
+        session.client.log_statement(item.statement->text);
     if (item.statement && item.statement->facts) {
         work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
         count_statements(session.cluster(), link, *item.statement->facts);
         note_sent(session, link, item.statement->facts, item.statement->is_sql);
         if (item.statement->has_bound_settings())
             note_bound_settings(session, link, *item.statement);
-        log_node_statement(session.client(), work, link, prefix_of('E'), item.statement->text);
+        log_node_statement(session.client, work, link, prefix_of('E'), item.statement->text);
     } else {
-        session.record().tracker.sent_unknown();
+        session.record.tracker.sent_unknown();
         record_effects(session, link,
                        item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
                                       : effects_of_unknown_portal(session, link));
         work.now.may_end_failed_state = work.now.has_executed = true;
     }
-    if (changes_session_state(session.record(), item)) work.now.sent_state_change();
+    if (changes_session_state(session.record, item)) work.now.sent_state_change();
 }
 
 /// Sends a Query with its process IDs translated for the server. Returns false, and sends nothing,
 /// if it needs no translation.
-[[gnu::noinline]] bool send_rewritten_query(send_access session, server_link& link,
+[[gnu::noinline]] bool send_rewritten_query(session_state& session, server_link& link,
                                             std::span<const std::byte> bytes)
 {
     const auto text = protocol::as_text(bytes.subspan(protocol::frame_header::size));
@@ -232,62 +232,61 @@ void note_execute(send_access session, server_link& link, const request_message&
 
 }  // namespace
 
-void note_sent(send_access session, server_link& link, const routing::query_facts_ptr& facts,
+void note_sent(session_state& session, server_link& link, const routing::query_facts_ptr& facts,
                bool runs_content)
 {
     auto& work = session.work();
-    const bool is_main = link.node() == session.lease().main_node();
+    const bool is_main = link.node() == session.lease.main_node();
     if (work.commit.is_enabled())
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
-    if (session.client().settings->load_balance_driver_transactions)
+    if (session.client.settings->load_balance_driver_transactions)
         note_tables(session, facts, is_main);
-    const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
-                          !session.effects().facts_may_be_stale() &&
-                          (facts.get() == work.way.plain_read ||
-                           (!work.pipeline && routing::is_read_without_code(
-                                                  *facts, catalog_of(session, facts, nullptr))));
+    const bool is_plain =
+        facts->is_plain_read && !session.cluster().cache && !session.effects.facts_may_be_stale() &&
+        (facts.get() == work.way.plain_read ||
+         (!work.pipeline &&
+          routing::is_read_without_code(*facts, catalog_of(session, facts, nullptr))));
     if (is_plain) {
-        session.record().tracker.sent_plain_read(!is_main);
+        session.record.tracker.sent_plain_read(!is_main);
         link.judged_names.add(routing::all_names);
-        if (session.record().tracker.unit_writes()) work.retry_buffer.forbid_retry_on_primary();
+        if (session.record.tracker.unit_writes()) work.retry_buffer.forbid_retry_on_primary();
         if (is_main)
-            session.transaction().require_primary();
+            session.transaction.require_primary();
         else
-            session.transaction().note_read_elsewhere();
+            session.transaction.note_read_elsewhere();
         return;
     }
     // If no feature needs the exact effects, treat the read as a possible write.
     if (facts->is_plain_read && is_main && session.cluster().view->nodes.size() == 1 &&
-        !needs_effect_analysis(session.client(), session.lease()) && !session.cluster().cache &&
+        !needs_effect_analysis(session.client, session.lease) && !session.cluster().cache &&
         !work.commit.is_enabled()) {
-        session.record().tracker.sent_plain_read();
+        session.record.tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
         work.retry_buffer.forbid_retry_on_primary();
         work.reads.note_effect();
-        session.transaction().require_primary();
+        session.transaction.require_primary();
         work.written.add_all();
-        session.transaction().note_write();
+        session.transaction.note_write();
         return;
     }
     // BEGIN, COMMIT and ROLLBACK have no effects of their own, except that COMMIT starts the
     // invalidation of cached results.
     if (facts->is_self_contained && !session.cluster().cache &&
         routing::begins_or_ends(facts->first())) {
-        session.record().tracker.sent(*facts, *session.client().rules());
+        session.record.tracker.sent(*facts, *session.client.rules());
         if (may_end_failed_state(facts->first())) work.now.may_end_failed_state = true;
         return;
     }
-    const auto prepared = prepared_facts(session.record(), *facts);
+    const auto prepared = prepared_facts(session.record, *facts);
     const routing::statement_context context{.catalog = catalog_of(session, facts, prepared),
                                              .prepared = prepared.get(),
                                              .is_on_standby = !is_main};
-    session.record().tracker.sent(*facts, *session.client().rules(), context);
+    session.record.tracker.sent(*facts, *session.client.rules(), context);
     // A request that may have had effects must not be retried.
     const bool is_simple = !takes_snapshot(facts->first()) ||
                            facts->first().kind == statement_kind::begin ||
                            (context.catalog && !context.catalog->reading_runs_code);
-    const bool may_retry =
-        is_simple && !facts->is_multi() && !session.record().tracker.unit_writes();
+    const bool may_retry = is_simple && !facts->is_multi() && !session.record.tracker.unit_writes();
     if (!may_retry) work.retry_buffer.forbid_retry_on_primary();
 
     for (const auto& each : facts->statements) {
@@ -297,9 +296,9 @@ void note_sent(send_access session, server_link& link, const routing::query_fact
         if (may_end_failed_state(each)) work.now.may_end_failed_state = true;
         if (is_main && each.kind != statement_kind::commit &&
             each.kind != statement_kind::rollback && each.change == routing::setting_change::none)
-            session.transaction().require_primary();
+            session.transaction.require_primary();
         if (!facts->is_stateless) note_defined_settings(session, link, each);
-        if (!is_main && takes_snapshot(each)) session.transaction().note_read_elsewhere();
+        if (!is_main && takes_snapshot(each)) session.transaction.note_read_elsewhere();
         if (each.utility != routing::utility_kind::none || each.kind == statement_kind::maintenance)
             link.catalog_counters.note_known_write(session.home().loop.now());
     }
@@ -309,7 +308,7 @@ void note_sent(send_access session, server_link& link, const routing::query_fact
         record_effects(
             session, link,
             possible_effects(session, runs_content ? routing::content_of(facts) : facts, is_main));
-    if (session.effects().may_have_temporary()) note_temporary_ddl(session.record(), *facts);
+    if (session.effects.may_have_temporary()) note_temporary_ddl(session.record, *facts);
 }
 
 void enter_request(unit_at_work& work)
@@ -328,30 +327,30 @@ void enter_request(unit_at_work& work)
     work.held_completion.clear();
 }
 
-void read_long_text(send_access session, std::span<const std::byte> part)
+void read_long_text(session_state& session, std::span<const std::byte> part)
 {
     auto& scan = session.work().long_text;
     if (!scan) return;
     scan->read({reinterpret_cast<const char*>(part.data()), part.size()});
-    if (session.stream().streaming_bytes() > 0) return;
-    const bool is_plain = session.client().text_rules.standard_conforming_strings &&
-                          session.client().text_rules.ascii_safe_encoding &&
+    if (session.stream.streaming_bytes() > 0) return;
+    const bool is_plain = session.client.text_rules.standard_conforming_strings &&
+                          session.client.text_rules.ascii_safe_encoding &&
                           scan->has_only_data_statements();
     scan.reset();
     constexpr auto why = "a text longer than long_statement_size_max";
     if (is_plain)
         return pin(session, why,
                    unpin_condition_for_unknown_function(
-                       session.client()));  // it may call functions or fire triggers
-    session.record().tracker.pin();
+                       session.client));  // it may call functions or fire triggers
+    session.record.tracker.pin();
     pin(session, why);
 }
 
-void note_query(send_access session, server_link& link, std::span<const std::byte> bytes,
+void note_query(session_state& session, server_link& link, std::span<const std::byte> bytes,
                 bool is_whole)
 {
     auto& work = session.work();
-    auto& client = session.client();
+    auto& client = session.client;
     const auto total = protocol::peek_header(bytes)->total();
 
     const std::string_view text{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
@@ -382,15 +381,15 @@ void note_query(send_access session, server_link& link, std::span<const std::byt
     if (work.now.has_embedded_query)
         work.portals.close({});
     else
-        drop_unnamed_objects(session.record(), work);
+        drop_unnamed_objects(session.record, work);
     if (times_statements(client)) {
-        const auto target = target_on(link.node(), session.lease().main_node(), work.way.reason);
+        const auto target = target_on(link.node(), session.lease.main_node(), work.way.reason);
         if (!work.timer.is_empty() || !time_single_statement(client, work, *work.facts, target))
-            time_query(client, session.record(), work, text, target);
+            time_query(client, session.record, work, text, target);
     }
 }
 
-void send_query(send_access session, server_link& link, const unit& request,
+void send_query(session_state& session, server_link& link, const unit& request,
                 std::span<const std::byte> bytes)
 {
     auto& work = session.work();
@@ -403,7 +402,7 @@ void send_query(send_access session, server_link& link, const unit& request,
         send_internal_query(session.home(), link, "DISCARD SEQUENCES");
     note_query(session, link, bytes, request.is_whole);
     if (is_alone && !link.statements.empty())
-        close_stale_names(session.home(), session.record(), work, link);
+        close_stale_names(session.home(), session.record, work, link);
     const bool is_sent =
         (work.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
         (work.commit.is_enabled() && is_alone && request.is_whole &&
@@ -412,8 +411,8 @@ void send_query(send_access session, server_link& link, const unit& request,
         link.ledger.expect(protocol::expected_kind::query);
         link.send(bytes);
     }
-    session.stream().begin_streaming(total - bytes.size());
-    work.now.sent_query(session.stream().streaming_bytes() > 0);
+    session.stream.begin_streaming(total - bytes.size());
+    work.now.sent_query(session.stream.streaming_bytes() > 0);
     if (!request.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
 }
 
@@ -439,22 +438,22 @@ void write_renamed(session_home& home, server_link& link, const request_message&
     send_buffered(home, link);
 }
 
-void note_message_sent(send_access session, server_link& link, const request_message& item,
+void note_message_sent(session_state& session, server_link& link, const request_message& item,
                        bool is_on_standby)
 {
     auto& work = session.work();
-    auto& lease = session.lease();
+    auto& lease = session.lease;
     using protocol::expected_kind;
     std::uint32_t tag = 0;
     const bool is_journaled = item.names_portal && !item.is_broken;  // can be undone on error
     // A Parse takes a snapshot, too.
     if (is_on_standby && item.statement && item.statement->facts &&
         takes_snapshot(item.statement->facts->first())) {
-        session.transaction().note_read_elsewhere();
-        if (item.type == 'P' || item.type == 'B') session.record().tracker.note_snapshot(true);
+        session.transaction.note_read_elsewhere();
+        if (item.type == 'P' || item.type == 'B') session.record.tracker.note_snapshot(true);
     } else if ((item.type == 'P' || item.type == 'B') && item.statement && item.statement->facts &&
                item.statement->facts->first().kind == statement_kind::select) {
-        session.record().tracker.note_snapshot(false);
+        session.record.tracker.note_snapshot(false);
     }
     if (is_on_standby && (item.type == 'B' || item.type == 'E')) {
         if (item.name_bytes == 0)
@@ -463,9 +462,8 @@ void note_message_sent(send_access session, server_link& link, const request_mes
             work.standby.note_named_portal(item.type);
     }
     const bool is_timed = item.type == 'P' || item.type == 'B' || item.type == 'E';
-    if (is_timed && times_statements(session.client()) && !link.ledger.is_skipping())
-        time_message(session.client(), session.record(), work, item, link.node(),
-                     lease.main_node());
+    if (is_timed && times_statements(session.client) && !link.ledger.is_skipping())
+        time_message(session.client, session.record, work, item, link.node(), lease.main_node());
     switch (item.type) {
     case 'P':
         // A statement whose text is truncated cannot be replayed on another connection.
@@ -476,20 +474,20 @@ void note_message_sent(send_access session, server_link& link, const request_mes
             if (!item.extra().conflict)
                 link.statements[item.statement->link_name()] = {item.statement->id,
                                                                 item.statement->content};
-            log_node_statement(session.client(), work, link, prefix_of('P'), item.statement->text);
+            log_node_statement(session.client, work, link, prefix_of('P'), item.statement->text);
         }
         link.ledger.expect(expected_kind::parse, work.parses.add(item.statement));
         break;
     case 'B':
         if (item.statement)
-            log_node_statement(session.client(), work, link, prefix_of('B'), item.statement->text);
+            log_node_statement(session.client, work, link, prefix_of('B'), item.statement->text);
         note_bind(session, link, item);
         tag = work.bound.add(item.statement);
         if (is_journaled) work.portals.note_sent('B', link.node(), tag);
         link.ledger.expect(expected_kind::bind, tag);
         break;
     case 'D':
-        log_node_statement(session.client(), work, link, {}, "D message");
+        log_node_statement(session.client, work, link, {}, "D message");
         // The client may rely on this description later: see must_check_result_type().
         if (item.statement &&
             (!item.statement->name.empty() || (item.statement->infers_types && !item.names_portal)))
@@ -506,7 +504,7 @@ void note_message_sent(send_access session, server_link& link, const request_mes
         link.ledger.expect(expected_kind::execute, tag);
         break;
     case 'C':
-        log_node_statement(session.client(), work, link, {}, "C message");
+        log_node_statement(session.client, work, link, {}, "C message");
         tag = work.closes.add(item.names_portal ? nullptr : item.statement);
         if (item.names_portal) {
             if (is_journaled) work.portals.note_sent('C', link.node(), tag);
@@ -526,17 +524,17 @@ void note_message_sent(send_access session, server_link& link, const request_mes
     }
 }
 
-void send_extended(send_access session, server_link& link, std::span<const std::byte> bytes)
+void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     work.now.await_sync();
     std::size_t unsent_from = 0;
-    const bool is_on_standby = link.node() != session.lease().main_node();
-    const bool may_rename = session.lease().shares_connections();
+    const bool is_on_standby = link.node() != session.lease.main_node();
+    const bool may_rename = session.lease.shares_connections();
     // Send all pieces with one system call.
     link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
-    if (must_emulate_earlier_reads(session.transaction(), session.lease(), work, link))
-        emulate_earlier_reads(session.home(), session.transaction(), work, link);
+    if (must_emulate_earlier_reads(session.transaction, session.lease, work, link))
+        emulate_earlier_reads(session.home(), session.transaction, work, link);
     for (const auto& item : work.items) {
         if (prepare_for_message(session, link, item,
                                 bytes.subspan(unsent_from, item.offset - unsent_from)))
@@ -563,7 +561,7 @@ void send_extended(send_access session, server_link& link, std::span<const std::
     link.is_corked = false;
     // Flush every connection, because a Sync may be queued on the others too. pump() detects write
     // errors.
-    for (const auto& each : session.lease().links) (void)each->flush();
+    for (const auto& each : session.lease.links) (void)each->flush();
 }
 
 }  // namespace pgtorii::core

@@ -31,11 +31,11 @@ bool has_parameter(std::string_view sql)
 
 /// Returns whether the transaction ID query of resolve_commits must precede a COMMIT, or else the
 /// end of the request.
-commit_tracker::step next_step(send_access session, const server_link& link, bool is_commit)
+commit_tracker::step next_step(session_state& session, const server_link& link, bool is_commit)
 {
     auto& commit = session.work().commit;
-    const auto& tracker = session.record().tracker;
-    const bool is_main = link.node() == session.lease().main_node();
+    const auto& tracker = session.record.tracker;
+    const bool is_main = link.node() == session.lease.main_node();
     if (!is_main && !is_commit) return commit_tracker::step::none;
     if (!is_main || !link.run || tracker.status() == 'E' || session.work().now.has_failed())
         commit.give_up();
@@ -70,7 +70,7 @@ void send_as_extended(session_home& home, server_link& link, std::string_view sq
 
 }  // namespace
 
-void track_statements(send_access session, const routing::query_facts& text)
+void track_statements(session_state& session, const routing::query_facts& text)
 {
     auto& commit = session.work().commit;
     if (is_plain_commit(text)) return;
@@ -78,13 +78,13 @@ void track_statements(send_access session, const routing::query_facts& text)
     for (const auto& each : text.statements) {
         const bool is_execute = each.kind == statement_kind::execute;
         const auto named =
-            is_execute ? statement_named(session.record(), session.work(), each.name) : nullptr;
+            is_execute ? statement_named(session.record, session.work(), each.name) : nullptr;
         commit.note_statement(named && named->facts ? routing::content_of(named->facts)->first()
                                                     : each);
     }
 }
 
-bool mark_before_message(send_access session, server_link& link, const request_message& item,
+bool mark_before_message(session_state& session, server_link& link, const request_message& item,
                          std::span<const std::byte> before)
 {
     auto& work = session.work();
@@ -105,7 +105,7 @@ bool mark_before_message(send_access session, server_link& link, const request_m
     return true;
 }
 
-bool send_marked_query(send_access session, server_link& link, std::span<const std::byte> query)
+bool send_marked_query(session_state& session, server_link& link, std::span<const std::byte> query)
 {
     auto& work = session.work();
     auto& home = session.home();

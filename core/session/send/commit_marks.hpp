@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <span>
 #include <string_view>
@@ -10,17 +10,17 @@
 namespace pgtorii::core {
 
 /// Passes the statements that are about to run to the commit tracker.
-void track_statements(send_access session, const routing::query_facts& text);
+void track_statements(session_state& session, const routing::query_facts& text);
 
 /// Sends the transaction ID query if it must precede this extended message. In that case it first
 /// sends `before`, the preceding unsent messages, and returns true. The caller must uncork and
 /// flush the connection.
-bool mark_before_message(send_access session, server_link& link, const request_message& item,
+bool mark_before_message(session_state& session, server_link& link, const request_message& item,
                          std::span<const std::byte> before);
 
 /// If a Query needs a mark (the transaction ID query), sends both and returns true. The text goes
 /// by the extended protocol, because a Query commits before its result is sent, and has no place
 /// for a mark.
-bool send_marked_query(send_access session, server_link& link, std::span<const std::byte> query);
+bool send_marked_query(session_state& session, server_link& link, std::span<const std::byte> query);
 
 }  // namespace pgtorii::core

@@ -61,7 +61,7 @@ void add_effect_check(internal_messages& out, const server_link& link,
 
 /// Returns true if a check for catalog changes will follow the current request. After known DDL it
 /// does not.
-bool expects_effect_check(analysis_access session)
+bool expects_effect_check(session_state& session)
 {
     const auto& work = session.work();
     const auto is_unknown = [&](const routing::query_facts_ptr& text) {
@@ -110,9 +110,9 @@ void forget_prepared_checks(server_link& link)
     }
 }
 
-void queue_counter_baseline(analysis_access session, server_link& link)
+void queue_counter_baseline(session_state& session, server_link& link)
 {
-    if (!needs_effect_analysis(session.client(), session.lease()) || !expects_effect_check(session))
+    if (!needs_effect_analysis(session.client, session.lease) || !expects_effect_check(session))
         return;
     internal_messages out{session.home(), link, consumer::counter_baseline};
     if (link.catalog_counters.loses_reported_rows()) {
@@ -123,7 +123,7 @@ void queue_counter_baseline(analysis_access session, server_link& link)
     // Preparing the check here would show it to a request that lists prepared statements.
     const auto names =
         std::span{check_names()}.first(is_check_prepared(link, check_names().front()) ? 1 : 0);
-    add_effect_check(out, link, names, !session.client().catalog().refuses_set_config);
+    add_effect_check(out, link, names, !session.client.catalog().refuses_set_config);
     out.sync().queue();
 }
 

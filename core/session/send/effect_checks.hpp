@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 #include <span>
 #include <string>
@@ -28,6 +28,6 @@ void forget_prepared_checks(server_link& link);
 /// Queues an effect check ahead of the current request if that has unknown effects, so that earlier
 /// writes to the catalogs are not taken for its DDL. `link` must be idle and outside a transaction,
 /// which a failure of the check would abort.
-void queue_counter_baseline(analysis_access session, server_link& link);
+void queue_counter_baseline(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

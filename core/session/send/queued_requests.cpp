@@ -15,7 +15,8 @@ namespace pgtorii::core {
 
 namespace {
 
-void expect_queued_query(send_access session, server_link& link, std::span<const std::byte> bytes)
+void expect_queued_query(session_state& session, server_link& link,
+                         std::span<const std::byte> bytes)
 {
     note_query(session, link, bytes, true);
 
@@ -23,12 +24,12 @@ void expect_queued_query(send_access session, server_link& link, std::span<const
     session.work().now.sent_query(false);
 }
 
-void expect_queued_messages(send_access session, server_link& link,
+void expect_queued_messages(session_state& session, server_link& link,
                             std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    const bool is_on_standby = link.node() != session.lease().main_node();
-    record_portal(session.transaction(), work, link.node());
+    const bool is_on_standby = link.node() != session.lease.main_node();
+    record_portal(session.transaction, work, link.node());
     work.now.await_sync();
     for (const auto& item : work.items) {
         note_message_sent(session, link, item, is_on_standby);
@@ -40,7 +41,7 @@ void expect_queued_messages(send_access session, server_link& link,
 
 }  // namespace
 
-const queued_request& resume_queued(send_access session, server_link& link)
+const queued_request& resume_queued(session_state& session, server_link& link)
 {
     auto& work = session.work();
     auto& request = work.pipeline->advance();
@@ -50,15 +51,15 @@ const queued_request& resume_queued(send_access session, server_link& link)
     work.way = request.way;
     work.question = nullptr;
     // After concurrent DDL, an earlier request may have run new code that changed name resolution.
-    if (session.effects().facts_may_be_stale() && request.effect == request_effect::write)
+    if (session.effects.facts_may_be_stale() && request.effect == request_effect::write)
         request.verdict.writes = routing::extent::database;
-    session.client().log_received(request.bytes());
+    session.client.log_received(request.bytes());
 
-    session.transaction().enter_request(work.pipeline->main_node());
+    session.transaction.enter_request(work.pipeline->main_node());
     begin_sending(session, link, framed, request.bytes());
     work.now.send_to(link.node());
-    session.pinning().note_request(session.home().loop.now());
-    if (session.client().catalog().has_changed_since(work.way.catalog_revision))
+    session.pinning.note_request(session.home().loop.now());
+    if (session.client.catalog().has_changed_since(work.way.catalog_revision))
         link.residue.add(residue::hidden_settings);
     // DISCARD SEQUENCES can be due here only if catalog facts have expired since the request was
     // sent. Leave it to the next request.
@@ -69,21 +70,21 @@ const queued_request& resume_queued(send_access session, server_link& link)
         expect_queued_query(session, link, request.bytes());
     else
         expect_queued_messages(session, link, request.bytes());
-    if (session.transaction().status() == 'T')
+    if (session.transaction.status() == 'T')
         save_for_retry_in_transaction(session, link, framed, request.bytes());
     if (work.pipeline->was_canceled()) note_cancel_sent(session, link);
     return request;
 }
 
-void note_unanswered(send_access session, server_link& link)
+void note_unanswered(session_state& session, server_link& link)
 {
     for (const auto& each : session.work().pipeline->queued()) {
         record_effects(session, link, each.verdict);
-        session.client().log_received(each.bytes());
-        if (!each.items.empty() && session.client().settings->log_statement)
-            session.client().log_statement(each.items.front().statement->text);
+        session.client.log_received(each.bytes());
+        if (!each.items.empty() && session.client.settings->log_statement)
+            session.client.log_statement(each.items.front().statement->text);
     }
-    if (session.caching().writes) session.caching().writes->begin();
+    if (session.caching.writes) session.caching.writes->begin();
 }
 
 }  // namespace pgtorii::core

@@ -22,7 +22,7 @@ namespace pgtorii::core {
 namespace {
 
 /// Returns true if the request changes nothing, so that another server may run it again.
-bool is_retryable(pinning_access session)
+bool is_retryable(session_state& session)
 {
     if (has_unmovable_state(session)) return false;
     const auto& work = session.work();
@@ -49,16 +49,16 @@ bool is_small_request(const client& client, const unit_at_work& work, const unit
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.
-void save_for_retry(pinning_access session, const server_link& link, const unit& request,
+void save_for_retry(session_state& session, const server_link& link, const unit& request,
                     std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     work.retry_buffer.forget();
-    const bool is_main = link.node() == session.lease().main_node();
-    if (session.transaction().status() != 'I' || session.lease().is_exclusive ||
+    const bool is_main = link.node() == session.lease.main_node();
+    if (session.transaction.status() != 'I' || session.lease.is_exclusive ||
         (is_main && !is_retryable(session)))
         return;
-    if (is_small_request(session.client(), work, request))
+    if (is_small_request(session.client, work, request))
         work.retry_buffer.save_request(bytes, is_main);
 }
 
@@ -72,10 +72,10 @@ void note_standby_use(client& client, unit_at_work& work)
 }
 
 /// Returns true if a request that has been sent in a transaction can be run again elsewhere.
-bool may_retry_in_transaction(inspection_access session, const unit& request)
+bool may_retry_in_transaction(const session_state& session, const unit& request)
 {
     const auto& work = session.work();
-    if (!may_move_transaction(session) || !is_small_request(session.client(), work, request))
+    if (!may_move_transaction(session) || !is_small_request(session.client, work, request))
         return false;
     // A lost ROLLBACK is answered without a server.
     return request.type != unit::kind::query ||
@@ -85,10 +85,10 @@ bool may_retry_in_transaction(inspection_access session, const unit& request)
 
 }  // namespace
 
-void queue_begin(send_access session, server_link& link)
+void queue_begin(session_state& session, server_link& link)
 {
     internal_messages out{session.home(), link, consumer::prelude};
-    out.parse({}, session.record().tracker.modes().begin_statement(false)).bind({}, {}).execute({});
+    out.parse({}, session.record.tracker.modes().begin_statement(false)).bind({}, {}).execute({});
     const auto& items = session.work().items;
     // A later Bind of the unnamed statement must not run this BEGIN.
     if (!items.empty() && (items.front().type != 'P' || items.front().name_bytes > 0)) {
@@ -96,7 +96,7 @@ void queue_begin(send_access session, server_link& link)
         link.statements.erase(std::string{});
     }
     out.queue();
-    session.transaction().end_deferral();
+    session.transaction.end_deferral();
     session.work().now.has_sent_deferred_begin = true;
     session.cluster().counters.count(link.node(), routing::statement_class::other);
 }
@@ -107,46 +107,46 @@ void record_portal(const transaction& transaction, unit_at_work& work, int node)
         work.portals.open_unnamed(work.items[work.items.size() - 2].statement, node);
 }
 
-void begin_sending(send_access session, const server_link& link, const unit& request,
+void begin_sending(session_state& session, const server_link& link, const unit& request,
                    std::span<const std::byte> bytes)
 {
-    session.transaction().forget_ended_reads();
+    session.transaction.forget_ended_reads();
     enter_request(session.work());
-    session.work().now.has_earlier_snapshot = session.record().tracker.has_standby_snapshot();
+    session.work().now.has_earlier_snapshot = session.record.tracker.has_standby_snapshot();
     if (link.residue.has(residue::read_transaction))
-        note_standby_use(session.client(), session.work());
+        note_standby_use(session.client, session.work());
     session.work().reads.before_read(session.cluster().view->loss_count);
     save_for_retry(session, link, request, bytes);
 }
 
-void save_for_retry_in_transaction(send_access session, const server_link& link,
+void save_for_retry_in_transaction(session_state& session, const server_link& link,
                                    const unit& request, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     if (work.now.has_earlier_snapshot) return;
-    const bool may_move = link.node() != session.lease().main_node() &&
+    const bool may_move = link.node() != session.lease.main_node() &&
                           work.way.reason != routing::reason::portal_place;
-    if (may_move ? is_small_request(session.client(), work, request)
+    if (may_move ? is_small_request(session.client, work, request)
                  : may_retry_in_transaction(session, request))
         work.retry_buffer.save_request(bytes, !may_move);
 }
 
-void send_request(send_access session, server_link& link, const unit& request)
+void send_request(session_state& session, server_link& link, const unit& request)
 {
     auto& work = session.work();
-    auto& lease = session.lease();
-    auto& transaction = session.transaction();
-    const auto bytes = session.client().input.bytes().first(request.bytes);
+    auto& lease = session.lease;
+    auto& transaction = session.transaction;
+    const auto bytes = session.client.input.bytes().first(request.bytes);
     const bool is_new = !transaction.is_in_request();
     const int main = lease.main_node();
     const bool begins = transaction.is_deferred() && link.node() == main;
     always_assert(!begins || (is_new && work.way.sends_deferred_begin));
     const bool resets = may_reset_inline(session, request, link);
     if (is_new) begin_sending(session, link, request, bytes);
-    if (lacks_application_name(session.client(), link) && link.ledger.is_idle())
-        send_internal_query(session.home(), link, application_name_sql(session.client()));
+    if (lacks_application_name(session.client, link) && link.ledger.is_idle())
+        send_internal_query(session.home(), link, application_name_sql(session.client));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
-        close_dropped_statements(session.home(), session.record(), link,
+        close_dropped_statements(session.home(), session.record, link,
                                  request.type != unit::kind::extended);
     const bool is_idle = link.ledger.is_idle();
     if (link.catalog_counters.wants_baseline(session.home().loop.now()) && is_new && is_idle &&
@@ -158,15 +158,15 @@ void send_request(send_access session, server_link& link, const unit& request)
     work.now.send_to(link.node());
     // The request has waited, and was analyzed with older catalog facts than the connection's last
     // reset assumes. It may leave unnoticed settings, so the next client needs another reset.
-    if (session.client().catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
+    if (session.client.catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
     link.residue.add(residue::client_requests);
     // Leading SET commands fire no trigger, and their connection may yet be exchanged.
-    if (session.pinning().last_request_at() != clock::time_point::min() ||
-        session.lease().shares_connections() || !request.is_whole ||
+    if (session.pinning.last_request_at() != clock::time_point::min() ||
+        session.lease.shares_connections() || !request.is_whole ||
         !cannot_see_custom_settings(transaction, work))
-        session.pinning().note_request(link.last_request_at);
+        session.pinning.note_request(link.last_request_at);
     if (resets) queue_reset(session, link);
     if (begins) queue_begin(session, link);
     if (request.type != unit::kind::query && work.way.is_single_statement)
@@ -184,7 +184,7 @@ void send_request(send_access session, server_link& link, const unit& request)
             work.now.continue_in_segments(
                 request.is_whole &&
                 (work.now.awaits_bind || link.node() != lease.main_node() ||
-                 work.standby.has_reads() || session.record().tracker.has_standby_snapshot() ||
+                 work.standby.has_reads() || session.record.tracker.has_standby_snapshot() ||
                  (lease.links.size() > 1 && work.portals.has_on_other_nodes(lease.main_node()))));
         }
     }
@@ -198,7 +198,7 @@ void send_request(send_access session, server_link& link, const unit& request)
     } else if (is_new && transaction.status() == 'T') {
         save_for_retry_in_transaction(session, link, request, bytes);
     }
-    session.client().input.consume(bytes.size());
+    session.client.input.consume(bytes.size());
 }
 
 }  // namespace pgtorii::core

@@ -61,7 +61,7 @@ bool can_pipeline(const client& client, const routing::query_facts& text)
 
 /// Returns the possible effects of the analyzed request, or nullopt if later requests may depend on
 /// them.
-std::optional<routing::verdict> pipelined_effects(analysis_access session, bool is_main)
+std::optional<routing::verdict> pipelined_effects(session_state& session, bool is_main)
 {
     using routing::verdict;
     const auto& text = session.work().facts;
@@ -72,14 +72,14 @@ std::optional<routing::verdict> pipelined_effects(analysis_access session, bool 
     if (found.doubt != routing::doubt::none) {
         // If no feature needs the exact effects, the catalog is not read and no check follows.
         if (!routing::is_unlikely(found.doubt) ||
-            needs_effect_analysis(session.client(), session.lease()))
+            needs_effect_analysis(session.client, session.lease))
             return std::nullopt;
         allowed |= verdict::anything;
     } else if (found.catalog != routing::catalog_effect::none) {
         return std::nullopt;
     }
     // The analysis relies on READ ONLY, which a queued request may have ended.
-    const bool hides_writes = session.record().tracker.is_read_only() &&
+    const bool hides_writes = session.record.tracker.is_read_only() &&
                               (found.runs_code || text->first().has_modifying_with);
     if (found.leaves(~allowed) || hides_writes) return std::nullopt;
     return found;
@@ -100,13 +100,13 @@ request_effect classify_request(const routing::statement_facts& statement,
     return verdict.only_reads ? request_effect::read : request_effect::unproven_read;
 }
 
-bool resolves_commits(inspection_access session)
+bool resolves_commits(const session_state& session)
 {
-    return session.client().settings->resolve_commits || session.work().commit.is_enabled();
+    return session.client.settings->resolve_commits || session.work().commit.is_enabled();
 }
 
 /// Records a request that has been sent, and closes the pipeline if the next must await its reply.
-void note_pipelined(connection_access session, const routing::statement_facts& statement,
+void note_pipelined(session_state& session, const routing::statement_facts& statement,
                     request_effect effect, bool replaces_unnamed)
 {
     using enum request_effect;
@@ -118,26 +118,26 @@ void note_pipelined(connection_access session, const routing::statement_facts& s
     // Local settings and temporary tables may end here, which changes the meaning of later
     // statements.
     if ((effect == commit || effect == rollback) &&
-        (session.record().settings.has_uncommitted() || session.effects().may_have_temporary()))
+        (session.record.settings.has_uncommitted() || session.effects.may_have_temporary()))
         pipeline.close();
     const auto highest_level =
-        statement.begin_read_only && session.client().rules()->balances_repeatable_read()
+        statement.begin_read_only && session.client.rules()->balances_repeatable_read()
             ? routing::isolation::repeatable_read
             : routing::isolation::read_committed;
     const bool begins_on_primary =
         effect == begin && (statement.begin_isolation > highest_level ||
                             (!statement.begin_read_only &&
-                             !session.client().settings->load_balance_read_write_transactions));
+                             !session.client.settings->load_balance_read_write_transactions));
     pipeline.note_sent(effect, replaces_unnamed, effect == write || begins_on_primary);
 }
 
 /// Returns true if no check, replay or change of server is due before the session's next request.
-bool has_no_work_due(inspection_access session, const server_link& link)
+bool has_no_work_due(const session_state& session, const server_link& link)
 {
-    const auto& client = session.client();
+    const auto& client = session.client;
     const auto& cluster = session.cluster();
-    const auto& lease = session.lease();
-    const auto& effects = session.effects();
+    const auto& lease = session.lease;
+    const auto& effects = session.effects;
     const auto& view = *cluster.view;
     if (client.is_over() || client.is_finishing || client.wants_cancel || cluster.paused)
         return false;
@@ -173,33 +173,32 @@ bool runs_one_statement(const unit_at_work& work)
 }
 
 /// Makes the current request the first of a pipeline. Returns false if none may follow it.
-bool begin_pipeline(connection_access session, const server_link& link, const unit& current)
+bool begin_pipeline(session_state& session, const server_link& link, const unit& current)
 {
     auto& work = session.work();
-    const auto& lease = session.lease();
+    const auto& lease = session.lease;
     const auto* const cache = session.cluster().cache;
     const bool is_single =
         current.type == unit::kind::query || (current.has_end && runs_one_statement(work));
-    if (!is_single || !current.is_whole || !can_pipeline(session.client(), *work.facts))
-        return false;
+    if (!is_single || !current.is_whole || !can_pipeline(session.client, *work.facts)) return false;
     // The client does not expect a deferred BEGIN, a reset or a replayed Parse to fail, so nothing
     // is pipelined after them.
     const bool has_replayed = !replaces_unnamed(work.items) && work.parses.size() > 0;
     if (work.now.has_sent_deferred_begin || work.now.has_sent_reset || has_replayed ||
-        work.retry_buffer.is_retrying() || session.transaction().status() == 'E')
+        work.retry_buffer.is_retrying() || session.transaction.status() == 'E')
         return false;
     if (lease.listener() || lease.has_extra_slot() || (cache && cache->shared)) return false;
     const bool is_main = link.node() == lease.main_node();
     const auto found = pipelined_effects(session, is_main);
     if (!found) return false;
-    work.pipeline = std::make_unique<pipeline>(link.node(), lease.main_node(),
-                                               session.transaction().status() != 'I',
-                                               session.home().loop.now());
-    session.causal().begin_pipeline(current.bytes);
+    work.pipeline =
+        std::make_unique<pipeline>(link.node(), lease.main_node(),
+                                   session.transaction.status() != 'I', session.home().loop.now());
+    session.causal.begin_pipeline(current.bytes);
     const auto& statement = work.facts->first();
     const auto effect = classify_request(statement, *found, is_main);
     const bool writes =
-        effect != request_effect::commit && session.record().tracker.unit_may_commit();
+        effect != request_effect::commit && session.record.tracker.unit_may_commit();
     note_pipelined(session, statement, writes ? request_effect::write : effect,
                    replaces_unnamed(work.items));
     return true;
@@ -230,7 +229,7 @@ unit frame_next_request(client& client)
 }
 
 /// Analyzes and routes the next request. Returns false if it must wait for the earlier ones.
-bool examine_next(connection_access session, server_link& link, const unit& request,
+bool examine_next(session_state& session, server_link& link, const unit& request,
                   queued_request& next)
 {
     auto& work = session.work();
@@ -238,7 +237,7 @@ bool examine_next(connection_access session, server_link& link, const unit& requ
     const bool is_main = link.node() == pipeline.main_node();
     const scoped_analysis scope{work, next};
     const auto sql = analyze_ahead(session, request);
-    if (!sql || !can_pipeline(session.client(), *work.facts)) return false;
+    if (!sql || !can_pipeline(session.client, *work.facts)) return false;
 
     begin_routing(session, request.bytes);
     const auto route = resolve(
@@ -284,9 +283,9 @@ void write_request(session_home& home, server_link& link, const queued_request& 
 }
 
 /// Returns false if the next request is incomplete or must wait.
-bool send_next(connection_access session, server_link& link)
+bool send_next(session_state& session, server_link& link)
 {
-    auto& client = session.client();
+    auto& client = session.client;
     auto& pipeline = *session.work().pipeline;
     const auto framed = frame_next_request(client);
     if (framed.type == unit::kind::none) return false;
@@ -300,8 +299,8 @@ bool send_next(connection_access session, server_link& link)
     // The server may commit before the request becomes the current one.
     if (session.cluster().cache && link.node() == pipeline.main_node()) {
         suspend_results(client, next.verdict, pipeline.cache_guard);
-        if (next.effect == request_effect::commit && session.caching().writes)
-            session.caching().writes->begin();
+        if (next.effect == request_effect::commit && session.caching.writes)
+            session.caching.writes->begin();
     }
     const auto effect = next.effect;
     pipeline.push(std::move(next));
@@ -313,7 +312,7 @@ bool send_next(connection_access session, server_link& link)
 
 }  // namespace
 
-void send_ahead(connection_access session, server_link& link, const unit& current)
+void send_ahead(session_state& session, server_link& link, const unit& current)
 {
     auto& work = session.work();
     if (work.now.is_open_ended() || link.ledger.is_idle()) return;
@@ -321,7 +320,7 @@ void send_ahead(connection_access session, server_link& link, const unit& curren
     if (!has_no_work_due(session, link)) return;
     if (!work.pipeline && !begin_pipeline(session, link, current)) return;
     auto& pipeline = *work.pipeline;
-    const auto& lease = session.lease();
+    const auto& lease = session.lease;
     if (pipeline.has_advanced() &&
         (pipeline.has_expired(session.home().loop.now()) ||
          (lease.shares_connections() && !pipeline.is_in_block() && lease.has_waiting_clients())))

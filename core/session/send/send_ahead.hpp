@@ -1,11 +1,11 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
 /// Sends the requests in the client's input that follow `current`, which runs on `link`, until one
 /// depends on an outstanding reply. They are then queued in unit_at_work::pipeline.
-void send_ahead(connection_access session, server_link& link, const unit& current);
+void send_ahead(session_state& session, server_link& link, const unit& current);
 
 }  // namespace pgtorii::core

@@ -24,7 +24,8 @@ bool is_logged(const config::settings& settings)
 
 }  // namespace
 
-bool send_single_statement(send_access session, server_link& link, std::span<const std::byte> bytes)
+bool send_single_statement(session_state& session, server_link& link,
+                           std::span<const std::byte> bytes)
 {
     using protocol::expected_kind;
     auto& work = session.work();
@@ -32,8 +33,8 @@ bool send_single_statement(send_access session, server_link& link, std::span<con
     const auto& statement = *first.statement;
     const bool has_parse = first.type == 'P';
     const bool is_plain =
-        !session.cluster().cache && !is_logged(*session.client().settings) &&
-        (has_parse || !lacks_statement(session.record(), link, statement, statement.link_name()));
+        !session.cluster().cache && !is_logged(*session.client.settings) &&
+        (has_parse || !lacks_statement(session.record, link, statement, statement.link_name()));
     const bool may_need_mark = work.commit.is_enabled() &&
                                statement.facts.get() != work.way.plain_read &&
                                statement.facts->first().kind != routing::statement_kind::begin;
@@ -52,7 +53,7 @@ bool send_single_statement(send_access session, server_link& link, std::span<con
         // On a connection that the session keeps, the server itself reports a changed result type.
         const bool records_result_type =
             !statement.name.empty() &&
-            (session.lease().shares_connections() || statement.described_on != link.connected_at);
+            (session.lease.shares_connections() || statement.described_on != link.connected_at);
         ledger.expect(expected_kind::describe_portal,
                       records_result_type ? work.described.add(first.statement) : 0);
     }
@@ -64,10 +65,10 @@ bool send_single_statement(send_access session, server_link& link, std::span<con
     session.cluster().counters.count(link.node(), statement.facts->first().stats_class);
     note_sent(session, link, run->facts);
     if (run->has_bound_settings()) note_bound_settings(session, link, *run);
-    if (times_statements(session.client())) {
-        const auto target = target_on(link.node(), session.lease().main_node(), work.way.reason);
-        if (!time_single_statement(session.client(), work, *run->facts, target))
-            time_execute(session.client(), session.record(), work, run, target);
+    if (times_statements(session.client)) {
+        const auto target = target_on(link.node(), session.lease.main_node(), work.way.reason);
+        if (!time_single_statement(session.client, work, *run->facts, target))
+            time_execute(session.client, session.record, work, run, target);
     }
     if (uses_shared_name) {
         link.is_corked = true;  // one system call for all pieces

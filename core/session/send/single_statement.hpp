@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_access.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/route/router.hpp"
 
 #include <optional>
@@ -14,7 +14,7 @@ namespace pgtorii::core {
 /// Returns false, and sends nothing, if the request needs the general path: for example, `link`
 /// lacks the statement, or statements are logged. The caller must have discarded other sessions'
 /// sequence values.
-[[nodiscard]] bool send_single_statement(send_access session, server_link& link,
+[[nodiscard]] bool send_single_statement(session_state& session, server_link& link,
                                          std::span<const std::byte> bytes);
 
 }  // namespace pgtorii::core

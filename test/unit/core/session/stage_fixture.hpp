@@ -62,7 +62,7 @@ public:
     {
         add_idle_connection(primary, primary_node);
         add_idle_connection(standby, standby_node);
-        session.work = home_.take_work();
+        session.take_work();
         session.lease.select_cluster(*cluster_);
         session.client.join(pool_, {});
         session.client.begin_statistics();
@@ -161,7 +161,7 @@ public:
     runtime::task<request_outcome> end_request()
     {
         result_of(relay_);
-        if (must_wait_to_close(*session.work, relayed))
+        if (must_wait_to_close(session.work(), relayed))
             co_return co_await wait_and_close_request(session, relayed);
         co_return close_request(session, relayed.link);
     }

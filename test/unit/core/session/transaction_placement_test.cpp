@@ -58,7 +58,7 @@ TEST_CASE_METHOD(loop_fixture, "A deferred BEGIN reaches the primary only when i
     }
     SECTION("a pause of the client sends it")
     {
-        session.work->transaction_began -= fixed_limits.deferred_begin;
+        session.work().transaction_began -= fixed_limits.deferred_begin;
         advance_time(fixed_limits.deferred_begin);
         advance();
         CHECK(primary.received() == "Q(BEGIN)");
@@ -96,7 +96,7 @@ TEST_CASE("With resolve_commits, COMMIT is withheld until the transaction ID and
     fixture.session.lease.main_connection()->run = std::make_unique<primary_run>();
     fixture.play(fixture.client, query("BEGIN"));
     fixture.play(fixture.primary, completion_reply("BEGIN", 'T'));
-    fixture.session.work->commit.note_verdict({});  // a statement that may write
+    fixture.session.work().commit.note_verdict({});  // a statement that may write
     (void)fixture.primary.received();
     fixture.play(fixture.client, query("COMMIT"));
     REQUIRE(fixture.primary.received() == "C P B E C H");

@@ -32,7 +32,7 @@ TEST_CASE_METHOD(stage_fixture, "A request counts as a query only if it was answ
     if (outcome == answered || outcome == connection_lost)
         result.stopwatch.emplace(session.home().figures, primary_node, chosen.choice,
                                  session.home().loop.now());
-    CHECK(finish_request(session.client, session.transaction, *session.work, result) ==
+    CHECK(finish_request(session.client, session.transaction, session.work(), result) ==
           (outcome != session_ended));
     const auto& counted = *session.client.figures;
     CHECK(std::cmp_equal(counted.queries.get(), count));
@@ -50,7 +50,7 @@ TEST_CASE_METHOD(stage_fixture, "A client whose primary is lost gets the outcome
         }));
     CAPTURE(is_in_transaction, sql);
     if (is_in_transaction) begin_transaction();
-    session.work->reads.note_effect();
+    session.work().reads.note_effect();
     relay(query(sql));
     disconnect(primary);
     CHECK(run(end_request()) == request_outcome::connection_lost);
@@ -80,7 +80,7 @@ TEST_CASE_METHOD(
     auto* const link = result_of(checkout);
     REQUIRE(link);
     send_request(session, *link, request);
-    session.work->retry_buffer.forget();  // forbids a retry, as if rows had been returned
+    session.work().retry_buffer.forget();  // forbids a retry, as if rows had been returned
     relay_from(*link);
     const bool is_lost = GENERATE(false, true);
     if (is_lost)
