@@ -55,11 +55,11 @@ void commit_tracker::note_statement(const routing::statement_facts& facts)
                               });
 }
 
-void commit_tracker::note_verdict(const routing::verdict& found)
+void commit_tracker::note_effects(const routing::statement_effects& found)
 {
     may_have_xid_ |= !found.only_reads;
     const bool writes_unknown = found.writes > routing::extent::tables;
-    effects_.notifications |= found.runs_code || found.doubt != routing::doubt::none;
+    effects_.notifications |= found.runs_code || found.uncertainty != routing::uncertainty::none;
     effects_.foreign_tables |= writes_unknown;
     effects_.unlogged_tables |= writes_unknown || found.may_write_unlogged;
 }

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/commit/commit_rule.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 #include "routing/sql/statement_facts.hpp"
 
 #include <cstdint>
@@ -34,7 +34,7 @@ public:
     /// Records a statement that is sent, other than a COMMIT that was passed to before_commit().
     void note_statement(const routing::statement_facts& facts);
     /// Records the possible effects of a statement.
-    void note_verdict(const routing::verdict& found);
+    void note_effects(const routing::statement_effects& found);
     /// Records a Parse, Bind or Describe that does not belong to a COMMIT.
     void note_message();
     /// Records that the request may commit in a way that cannot be tracked.

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/always_assert.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include <algorithm>
 #include <array>
@@ -112,19 +112,19 @@ public:
         always_assert((ended_by<residue_end::close> & bit(what)) == 0);
         const bool had = has(what);
         bits_ &= ~bit(what);
-        if (what == residue::unknown_state) doubt_ = routing::doubt::none;
+        if (what == residue::unknown_state) uncertainty_ = routing::uncertainty::none;
         return had;
     }
 
     /// Records that the connection may have untracked state, until a session state check.
-    void add_unknown_state(routing::doubt why, bool is_standby)
+    void add_unknown_state(routing::uncertainty why, bool is_standby)
     {
-        doubt_ = std::max(doubt_, why);
+        uncertainty_ = std::max(uncertainty_, why);
         was_standby_ = is_standby;
-        if (why != routing::doubt::none) bits_ |= bit(residue::unknown_state);
+        if (why != routing::uncertainty::none) bits_ |= bit(residue::unknown_state);
     }
     /// Returns the strongest reason why the connection may have untracked state.
-    routing::doubt doubt() const { return doubt_; }
+    routing::uncertainty uncertainty() const { return uncertainty_; }
     /// Returns true if the connection has unknown state that arose while its server was a standby.
     bool has_unknown_standby_state() const { return has(residue::unknown_state) && was_standby_; }
 
@@ -158,12 +158,12 @@ public:
     void note_discard_all()
     {
         bits_ &= ~ended_by<residue_end::discard_all>;
-        doubt_ = routing::doubt::none;
+        uncertainty_ = routing::uncertainty::none;
     }
 
 private:
     std::uint32_t bits_ = bit(residue::unfinished_login);
-    routing::doubt doubt_ = routing::doubt::none;
+    routing::uncertainty uncertainty_ = routing::uncertainty::none;
     bool was_standby_ = false;
 };
 

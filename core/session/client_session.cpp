@@ -66,15 +66,16 @@ task<bool> client_session::enter()
     auto& client = session_.client;
     auto& home = session_.home();
     session_.take_work();
-    const bool is_in = !client.is_over() && co_await client_login::log_in(client, session_.lease);
+    const bool is_in =
+        !client.is_over() && co_await client_login::log_in(client, session_.checkout);
     home.end_login(client.id);
     if (!is_in) co_return false;
     client.begin_statistics();
     client.note_activity(client.is_replication ? session_activity::serving
                                                : session_activity::idle);
-    if (session_.lease.is_exclusive && !client.is_replication) note_unpooled();
+    if (session_.checkout.is_exclusive && !client.is_replication) note_unpooled();
     if (client.is_replication)
-        co_await serve_replication(client, session_.lease);
+        co_await serve_replication(client, session_.checkout);
     else if (client.wants_console())
         co_await serve_console(client);
     else
@@ -96,7 +97,7 @@ void client_session::break_off(const std::exception& failure)
 {
     auto& client = session_.client;
     client.log(config::message_level::error, "session ended by an internal error", failure.what());
-    for (auto& link : session_.lease.links) link->residue.add(residue::broken);
+    for (auto& link : session_.checkout.links) link->residue.add(residue::broken);
     session_.home().replies.clear();  // half an answer in it must never reach another client
     client.is_gone = true;
 }
@@ -108,7 +109,7 @@ task<> client_session::leave()
     try {
         session_.take_work();
         if (has_queued(session_.work())) co_await abandon_pipeline(session_);
-        if (session_.client.pool) session_.lease.forget_sequence_values();
+        if (session_.client.pool) session_.checkout.forget_sequence_values();
         // After a failed COPY, a connection can owe no reply while its server still waits for the
         // rest of a CopyData message. It would take the next client's request for that.
         if (!session_.client.is_ending && !has_queued(session_.work()) &&
@@ -119,10 +120,10 @@ task<> client_session::leave()
         is_clean = false;
     }
     if (!is_clean) {
-        session_.lease.links.clear();
+        session_.checkout.links.clear();
         session_.home().replies.clear();
     }
-    session_.lease.release_pool_slots();
+    session_.checkout.release_pool_slots();
 }
 
 /// The client is served no more; what follows is for its links.
@@ -131,7 +132,7 @@ void client_session::end_service()
     auto& client = session_.client;
     auto& services = session_.home().services;
     session_.idle_time.end();
-    stop_listening(client, session_.lease);
+    stop_listening(client, session_.checkout);
     client.note_activity(session_activity::leaving);
     if (!client.is_gone) client.flush();
     client.is_served = false;
@@ -149,11 +150,11 @@ void client_session::end_service()
 
 void client_session::on_view_changed()
 {
-    const auto& lease = session_.lease;
+    const auto& checkout = session_.checkout;
     // A switchover waits for sessions that may have state.
     const bool must_check =
         session_.pinning.is_check_due() && session_.cluster().view->leaving >= 0;
-    if (session_.client.is_watching_view() || must_check || lease.has_dead_connection() ||
+    if (session_.client.is_watching_view() || must_check || checkout.has_dead_connection() ||
         has_connection_to_close(session_))
         wake(event_view);
 }
@@ -161,10 +162,10 @@ void client_session::on_view_changed()
 void client_session::evict_if_idle(int node, node_wait awaited)
 {
     const auto limit = session_.client.settings->client_idle_limit_in_recovery;
-    const auto* const link = session_.lease.connection_to(node);
+    const auto* const link = session_.checkout.connection_to(node);
     if (limit.count() == 0 || !link || !session_.idle_time.is_counting()) return;
     if (session_.home().loop.now() - session_.idle_time.since() < limit) return;
-    const auto* const listener = session_.lease.listener();
+    const auto* const listener = session_.checkout.listener();
     if (listener && listener->is_pin_brief && !session_.transaction.is_open()) return;
     const bool holds_up = awaited == node_wait::connections
                               ? !must_close_connection(session_, *link)
@@ -181,7 +182,7 @@ void client_session::signal(std::uint32_t pid, session_signal what)
     session_.client.note(events);  // as_process() may be called before the session runs
     if (what == session_signal::terminate_backend) {
         // The sender may terminate these processes, so no other session must get them.
-        for (auto& link : session_.lease.links) link->residue.add(residue::late_cancel);
+        for (auto& link : session_.checkout.links) link->residue.add(residue::late_cancel);
         if (session_.has_work()) session_.work().use_process_ids().is_terminated = true;
     }
     wake(events);
@@ -197,10 +198,10 @@ std::optional<session_process> client_session::as_process() const
                             .backend_pids = {},
                             .is_canceling =
                                 client.wants_cancel && !session_.idle_time.is_counting()};
-    for (const auto& link : session_.lease.links) {
+    for (const auto& link : session_.checkout.links) {
         process.backend_pids[link->node()] = link->backend_pid;
         if (!link->ledger.is_idle() && session_.has_work() &&
-            link->node() == session_.work().now.node())
+            link->node() == session_.work().progress.node())
             process.active_node = link->node();
         process.is_canceling |= link->cancels_under_way > 0;
     }

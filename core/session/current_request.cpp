@@ -2,7 +2,7 @@
 
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/long_statement.hpp"
-#include "core/session/checkout/checkout.hpp"
+#include "core/session/checkout/check_out.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/signal_slot.hpp"
@@ -32,7 +32,7 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-current_request::current_request(session_state& session, const unit& framing)
+current_request::current_request(session_state& session, const request_framing& framing)
     : session_(session),
       framing_(framing),
       admitted_(session.stream.admitted())
@@ -66,7 +66,7 @@ task<> current_request::take_outcome(task<request_outcome> stage)
 task<> current_request::route()
 {
     if (framing_.bytes > inline_analysis_bytes_max ||
-        must_hold(session_.transaction, session_.lease)) [[unlikely]]
+        must_hold(session_.transaction, session_.checkout)) [[unlikely]]
         return hold_and_route();
     return route_now();
 }
@@ -77,7 +77,7 @@ task<> current_request::hold_and_route()
         long_statement_ = co_await analyze_long_statement(session_.client, framing_.bytes);
         result_.take(co_await fail_if_canceled(session_, framing_));
     }
-    if (is_pending() && must_hold(session_.transaction, session_.lease))
+    if (is_pending() && must_hold(session_.transaction, session_.checkout))
         result_.take(co_await hold_request(session_, framing_));
     if (!is_pending()) co_return;
     if (auto wait = route_now()) co_await wait;
@@ -103,7 +103,7 @@ task<> current_request::wait_and_route()
 
 void current_request::adjust_for_setup()
 {
-    if (!session_.work().way.plain_read && is_pending() && is_setting_up(session_))
+    if (!session_.work().request.plain_read && is_pending() && is_setting_up(session_))
         route_setup(session_, framing_, result_.route);
 }
 
@@ -111,7 +111,7 @@ task<> current_request::answer_locally()
 {
     if (!is_pending()) return {};
     result_.was_in_transaction = session_.transaction.status() != 'I';
-    if (session_.work().way.is_command) [[unlikely]]
+    if (session_.work().request.is_command) [[unlikely]]
         return answer_commands();
     session_.client.log_received(session_.client.unread().first(framing_.bytes));
     const auto& route = result_.route;
@@ -149,13 +149,13 @@ task<> current_request::check_out()
     if (!is_pending()) return {};
     if (result_.was_in_transaction && route.choice.target == routing::target::balanced) {
         avoid_congested_standby(session_, route);
-        if (route.node != session_.lease.main_node()) suspend_short_timeout(session_);
+        if (route.node != session_.checkout.main_node()) suspend_short_timeout(session_);
     }
-    auto& way = session_.work().way;
-    way.reason = route.choice.reason;
+    auto& request = session_.work().request;
+    request.reason = route.choice.reason;
     defers_begin_ = may_defer_begin(session_.client, session_.transaction) &&
                     is_deferrable_begin(session_, framing_);
-    way.needs_no_settings = defers_begin_ && is_setting_up(session_);
+    request.needs_no_settings = defers_begin_ && is_setting_up(session_);
     relay_.link = check_out_at_once(session_, framing_, route);
     return relay_.link ? use_connection() : wait_for_connection();
 }
@@ -164,11 +164,11 @@ task<> current_request::wait_for_connection()
 {
     using admission = client_stream::admission;
     auto& route = result_.route;
-    bool has_slot = session_.lease.has_pool_slot_for(route.node) ||
+    bool has_slot = session_.checkout.has_pool_slot_for(route.node) ||
                     (session_.work().process_ids && take_slot_for_signal(session_, framing_));
     if (!has_slot && admitted_ > admission::has_slot) {
         // The request has had its wait before it was read.
-        using enum lease::pool_slot_outcome;
+        using enum checkout::pool_slot_outcome;
         (void)has_taken_pool_slot(session_.client,
                                   admitted_ == admission::queue_full ? refused : missed);
     } else if (!has_slot) {
@@ -183,7 +183,7 @@ task<> current_request::wait_for_connection()
 task<> current_request::use_connection()
 {
     auto* const link = relay_.link;
-    const bool may_lack_settings = std::exchange(session_.work().way.needs_no_settings, false);
+    const bool may_lack_settings = std::exchange(session_.work().request.needs_no_settings, false);
     if (std::exchange(defers_begin_, false) && link && !session_.client.is_over() &&
         defer_begin(session_, *link, framing_)) {
         result_.take(request_outcome::answered_locally);
@@ -208,8 +208,8 @@ void current_request::send()
     bypasses_primary_ = result_.was_in_transaction || has_unmovable_state(session_);
     if (!is_pending()) return;
     auto& work = session_.work();
-    bypasses_primary_ = bypasses_primary_ && relay_.link->node() != session_.lease.main_node();
-    work.way.reason = result_.route.choice.reason;  // the checkout may have changed the route
+    bypasses_primary_ = bypasses_primary_ && relay_.link->node() != session_.checkout.main_node();
+    work.request.reason = result_.route.choice.reason;  // the checkout may have changed the route
     work.timer.wait_time = session_.home().loop.now() - session_.client.state_since;
     start_relay();
     send_request(session_, *relay_.link, framing_);
@@ -236,7 +236,7 @@ bool current_request::finish()
 {
     if (has_rest_) return true;
     auto& work = session_.work();
-    if (session_.lease.has_extra_slot()) [[unlikely]]
+    if (session_.checkout.has_extra_slot()) [[unlikely]]
         release_signal_slot(session_);
     if ((bypasses_primary_ || work.is_timeout_suspended) && !has_queued(work))
         restart_idle_timeout(session_);
@@ -256,7 +256,7 @@ bool current_request::take_queued()
         return false;
     }
     ++queued_count_;
-    auto& link = *session_.lease.connection_to(work.pipeline->node());
+    auto& link = *session_.checkout.connection_to(work.pipeline->node());
     relay_.link = &link;
     framing_ = work.pipeline->queued().front().framing();
     begin();
@@ -286,7 +286,7 @@ task<> current_request::yield()
     client.events.yield(event_server_in);
     const auto events = co_await client.next_events();
     client.note(events);
-    note_idle(client, session_.lease, session_.idle_time, events);
+    note_idle(client, session_.checkout, session_.idle_time, events);
 }
 
 }  // namespace pgtorii::core

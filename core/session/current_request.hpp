@@ -17,7 +17,7 @@ namespace pgtorii::core {
 /// replies. Once a stage has answered the request, the stages before finish() do nothing.
 class current_request {
 public:
-    current_request(session_state& session, const unit& framing);
+    current_request(session_state& session, const request_framing& framing);
 
     runtime::task<> route();
     runtime::task<> answer_locally();
@@ -54,7 +54,7 @@ private:
     runtime::task<> yield();
 
     session_state& session_;
-    unit framing_;
+    request_framing framing_;
     request_result result_;
     relay_state relay_{nullptr, relay_state::status::done};
     std::shared_ptr<const routing::analyzed_text> long_statement_;

@@ -15,7 +15,7 @@ namespace {
 bool read_idle_connection(session_state& session, server_link& link)
 {
     auto& internal = session.work().internal;
-    bool is_alive = !session.lease.is_dead(link) && link.flush();
+    bool is_alive = !session.checkout.is_dead(link) && link.flush();
     while (is_alive && link.transport.is_readable() && session.client.output.is_empty()) {
         internal.set_reading(!link.ledger.is_idle());
         const auto& error = session.work().lost_error;
@@ -35,7 +35,7 @@ bool handle_idle_connection_loss(session_state& session, server_link& link)
     auto& work = session.work();
     // The primary may have changed or be down, so the node with the session's state counts too.
     const bool is_main =
-        &link == session.lease.main_connection() || link.node() == session.pinning.state_node();
+        &link == session.checkout.main_connection() || link.node() == session.pinning.state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {
         link.residue.add(residue::broken);
         return false;  // an error cannot follow a partly forwarded message
@@ -51,15 +51,15 @@ bool handle_idle_connection_loss(session_state& session, server_link& link)
     }
     if (is_main && (has_transaction || has_unmovable_state(session))) {
         if (!session.client.is_gone)
-            session.client.send_fatal(work.lost_error
-                                          ? *work.lost_error
-                                          : state_lost_error(session.lease, session.pinning, node));
+            session.client.send_fatal(
+                work.lost_error ? *work.lost_error
+                                : state_lost_error(session.checkout, session.pinning, node));
         link.residue.add(residue::broken);
         return false;
     }
     // No work was in progress, so the next statement simply gets a new connection.
     if (!work.lost_error) session.cluster().request_health_check(node);
-    drop_connection(session.client, session.lease, work, link);
+    drop_connection(session.client, session.checkout, work, link);
     if (is_main) session.pinning.unpin();  // nothing is left that a pin could protect
     return true;
 }
@@ -68,7 +68,7 @@ bool handle_idle_connection_loss(session_state& session, server_link& link)
 
 bool handle_idle_events(session_state& session)
 {
-    auto& links = session.lease.links;
+    auto& links = session.checkout.links;
     session.client.wants_cancel = false;  // there is no statement to cancel
     for (std::size_t i = 0; i < links.size();) {
         auto& link = *links[i];
@@ -78,8 +78,8 @@ bool handle_idle_events(session_state& session)
             continue;
         }
         if (is_alive) {
-            if (session.lease.balanced_node == link.node()) session.lease.balanced_node = -1;
-            drop_connection(session.client, session.lease, session.work(), link);
+            if (session.checkout.balanced_node == link.node()) session.checkout.balanced_node = -1;
+            drop_connection(session.client, session.checkout, session.work(), link);
         } else if (!handle_idle_connection_loss(session, link)) {
             return false;
         }

@@ -81,15 +81,15 @@ bool forward_to_client(client& client, server_link& link, command_watcher& comma
 
 /// Replication commands are not SQL, and the WAL stream is opaque to a proxy. So nothing is parsed,
 /// and the connection is never reused.
-task<> serve_replication(client& client, lease& lease)
+task<> serve_replication(client& client, checkout& checkout)
 {
-    auto& link = *lease.links.front();
+    auto& link = *checkout.links.front();
     command_watcher commands{client};
     link.residue.add(residue::broken);
     link.residue.add(residue::closing);  // only the client sends Terminate
-    while (!client.is_over() && !client.is_finishing && !lease.is_dead(link)) {
+    while (!client.is_over() && !client.is_finishing && !checkout.is_dead(link)) {
         if (std::exchange(client.wants_cancel, false) && link.cancels_under_way == 0)
-            lease.cancel_now(link);
+            checkout.cancel_now(link);
         if (!link.flush() || !client.flush()) break;
         const bool has_sent = forward_to_server(client, link);
         const bool is_open = forward_to_client(client, link, commands);

@@ -1,12 +1,12 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
+#include "core/session/parts/checkout.hpp"
 #include "core/session/parts/client.hpp"
-#include "core/session/parts/lease.hpp"
 
 namespace pgtorii::core {
 
 /// Serves a replication client on the connection of its login, until either side closes.
-runtime::task<> serve_replication(client& client, lease& lease);
+runtime::task<> serve_replication(client& client, checkout& checkout);
 
 }  // namespace pgtorii::core

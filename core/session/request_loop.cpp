@@ -29,7 +29,7 @@ namespace {
 /// Serves one request up to its ReadyForQuery, and those that were sent ahead meanwhile. Returns
 /// false if the session is over. This is a coroutine of its own, so that an idle client costs no
 /// memory for what a request needs.
-task<bool> serve_request(session_state& session, unit framing)
+task<bool> serve_request(session_state& session, request_framing framing)
 {
     current_request request{session, framing};
     if (auto wait = request.route()) co_await wait;
@@ -55,7 +55,7 @@ task<bool> serve_request(session_state& session, unit framing)
 bool is_finished(const session_state& session)
 {
     return session.client.is_finishing && !session.transaction.is_open() &&
-           session.client.output.is_empty() && !session.lease.has_partial_reply() &&
+           session.client.output.is_empty() && !session.checkout.has_partial_reply() &&
            !session.stream.drops_until_sync();
 }
 
@@ -109,19 +109,19 @@ task<bool> go_idle(session_state& session, bool& is_over)
         is_session_over(session) || session.idle_time.has_expired(session.transaction.is_open());
     if (is_over) return {};
     bool keeps_connections = session.effects.ddl_series.is_under_way() &&
-                             session.lease.shares_connections() && !session.lease.links.empty() &&
-                             !session.transaction.is_open() &&
+                             session.checkout.shares_connections() &&
+                             !session.checkout.links.empty() && !session.transaction.is_open() &&
                              expects_more_ddl(client, session.work());
-    if (session.lease.shares_connections() && !keeps_connections && !try_release(session))
+    if (session.checkout.shares_connections() && !keeps_connections && !try_release(session))
         return check_state(session);
-    if (!session.lease.shares_connections() && is_state_check_due(session)) [[unlikely]] {
+    if (!session.checkout.shares_connections() && is_state_check_due(session)) [[unlikely]] {
         keeps_connections = postpones_state_check(client, session.work());
         if (!keeps_connections) return check_state(session);
     }
     // Read now what a function may have set on a standby, which could be lost while the client is
     // idle.
     if (session.effects.may_have_unknown_state() &&
-        has_standby_to_check(session.transaction, session.lease))
+        has_standby_to_check(session.transaction, session.checkout))
         return check_standbys(session);
     if (session.transaction.is_deferred() &&
         has_deferral_expired(client, session.transaction, session.work()))
@@ -143,7 +143,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
 {
     auto& client = session.client;
 
-    is_over = session.lease.has_server_events() && !handle_idle_events(session);
+    is_over = session.checkout.has_server_events() && !handle_idle_events(session);
     if (is_over) return {};
     if (session.effects.has_unconfirmed_names() && !session.transaction.is_open() &&
         !client.is_over()) [[unlikely]]
@@ -151,8 +151,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
     if (session.record.prepared.has_undescribed() && !session.transaction.is_open() &&
         !client.is_over()) [[unlikely]]
         return describe_sql_statements(session);
-    if (session.lease.listener()) [[unlikely]] {
-        is_over = !deliver_notifications(client, session.lease);
+    if (session.checkout.listener()) [[unlikely]] {
+        is_over = !deliver_notifications(client, session.checkout);
         if (is_over) return {};
         review_listener_pin(session);
         if (!client.is_over() && is_state_check_due(session)) return check_state(session);
@@ -169,18 +169,19 @@ task<bool> begin_work(session_state& session, bool& is_over)
         return {};
     }
     // A client that never pauses must also release its connections if others wait.
-    if (session.lease.shares_connections() &&
-        (session.lease.has_waiting_clients() || session.cluster().paused) && !try_release(session))
+    if (session.checkout.shares_connections() &&
+        (session.checkout.has_waiting_clients() || session.cluster().paused) &&
+        !try_release(session))
         return check_state(session);
     const auto framed = read_request(session);
     switch (framed.type) {
-    case unit::kind::none: return go_idle(session, is_over);
-    case unit::kind::terminate:
+    case request_framing::kind::none: return go_idle(session, is_over);
+    case request_framing::kind::terminate:
         client.log_received(client.input.bytes().first(protocol::frame_header::size));
         is_over = true;
         return {};
-    case unit::kind::broken: is_over = true; return {};
-    case unit::kind::over_budget: return admit(session, framed.bytes);
+    case request_framing::kind::broken: is_over = true; return {};
+    case request_framing::kind::over_budget: return admit(session, framed.bytes);
     default:
         session.idle_time.end();
         client.note_activity(session_activity::serving);
@@ -192,7 +193,7 @@ void take_events(session_state& session, std::uint32_t events)
 {
     session.take_work();
     session.client.note(events);
-    note_idle(session.client, session.lease, session.idle_time, events);
+    note_idle(session.client, session.checkout, session.idle_time, events);
 }
 
 }  // namespace pgtorii::core

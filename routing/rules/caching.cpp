@@ -2,7 +2,7 @@
 
 #include "core/base/always_assert.hpp"
 #include "core/base/ascii.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include <algorithm>
 #include <array>
@@ -116,8 +116,8 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
     if (!catalog || !catalog->tables_are_all) return cache_refusal::catalog_unknown;
     // Temporary tables are private to a session, so even FORCE QUERY CACHE cannot cache them.
     if (catalog->reads_temporary_table) return cache_refusal::temporary_table;
-    const auto found = verdict_of(read, catalog);
-    if (found.doubt == doubt::unresolved_name) return cache_refusal::catalog_unknown;
+    const auto found = effects_of(read, catalog);
+    if (found.uncertainty == uncertainty::unresolved_name) return cache_refusal::catalog_unknown;
     if (catalog->calls_volatile_function || found.runs_code) return cache_refusal::not_a_read;
     if (catalog->locks_rows) return cache_refusal::row_lock;
     if (catalog->hides_rows) return cache_refusal::row_security;

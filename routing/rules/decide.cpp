@@ -3,7 +3,7 @@
 
 #include "routing/rules/decision.hpp"
 
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 #include "routing/rules/choose_node.hpp"
 #include "routing/rules/rules.hpp"
 #include "routing/rules/written_table_clock.hpp"
@@ -316,14 +316,14 @@ reason functions(const question& asked)
         return by_volatility;
     // What code sets on a standby is found by asking that server, and brought to the others. That
     // can be done only between transactions, and only for settings.
-    const auto found = verdict_of(*asked.work, catalog);
+    const auto found = effects_of(*asked.work, catalog);
     // The function lists vouch only for the functions that the query names.
     const bool is_unvouched = catalog->calls_volatile_function &&
                               (catalog->reading_runs_code || !asked.work->calls_unknown_function);
     const bool may_set =
-        found.leaves(verdict::set_by_code) ||
+        found.leaves(statement_effects::set_by_code) ||
         ((asked.session.in_transaction || asked.session.in_pipeline || is_unvouched) &&
-         found.leaves(verdict::anything));
+         found.leaves(statement_effects::anything));
     return may_set ? reason::writing_function : reason::read_balanced;
 }
 

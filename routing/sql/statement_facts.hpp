@@ -257,7 +257,7 @@ struct statement_facts {
     std::vector<std::string> symbols;
     std::vector<std::string> targets;   ///< Tables that it writes or locks rows of.
     std::vector<std::string> executed;  ///< Prepared statements that an EXECUTE inside it names.
-    /// The objects that it may change. Zero if no verdict depends on them.
+    /// The objects that it may change. Zero if no analysis depends on them.
     name_mask changed_names = all_names;
     std::vector<std::string> dropped;  ///< Relations; also the table of a plain CREATE INDEX.
     /// The relations that it empties, replaces or takes something from. "schema." stands for all of

@@ -35,12 +35,12 @@ public:
     bool has_executed() const { return last_ == 'E'; }
 
     /// Returns false if the message does not fit the sequence.
-    bool take(const client& client, session_record& record, const lease& lease, char type,
+    bool take(const client& client, session_record& record, const checkout& checkout, char type,
               std::span<const std::byte> body)
     {
         const char before = std::exchange(last_, type);
         switch (type) {
-        case 'P': return before == 0 && match_parse(client, record, lease, body);
+        case 'P': return before == 0 && match_parse(client, record, checkout, body);
         case 'B': return (before == 0 || before == 'P') && match_bind(record, body);
         case 'D': return before == 'B' && describes_unnamed_portal(protocol::read_describe(body));
         case 'E': return (before == 'B' || before == 'D') && fetches_all_rows(body);
@@ -49,12 +49,12 @@ public:
     }
 
 private:
-    bool match_parse(const client& client, session_record& record, const lease& lease,
+    bool match_parse(const client& client, session_record& record, const checkout& checkout,
                      std::span<const std::byte> body)
     {
         const auto parse = protocol::read_parse(body);
         if (!parse || !parse->statement.empty()) return false;
-        statement_ = statement_of(client, record, lease, *parse);
+        statement_ = statement_of(client, record, checkout, *parse);
         return statement_->facts->is_self_contained || accepts_any_text_;
     }
 
@@ -89,7 +89,7 @@ private:
 bool read_single_statement(session_state& session, std::size_t length,
                            bool accepts_any_text = false)
 {
-    auto& items = session.work().items;
+    auto& items = session.work().request.items;
     const auto bytes = session.client.input.bytes().first(length);
     single_statement_matcher matcher{accepts_any_text};
     prepared_ptr bound;
@@ -99,7 +99,7 @@ bool read_single_statement(session_state& session, std::size_t length,
         const bool is_end = header.type == 'S' && matcher.has_executed() && at + total == length;
         const auto body = bytes.subspan(at + protocol::frame_header::size, header.body_size());
         if (!is_end &&
-            !matcher.take(session.client, session.record, session.lease, header.type, body))
+            !matcher.take(session.client, session.record, session.checkout, header.type, body))
             return false;
         auto& item = items.emplace_back();
         item.type = header.type;
@@ -117,16 +117,16 @@ bool read_single_statement(session_state& session, std::size_t length,
     return !items.empty() && items.back().type == 'S';
 }
 
-analyzed_request analyze_query(const client& client, session_record& record, unit_at_work& work,
-                               const unit& request)
+analyzed_request analyze_query(const client& client, session_record& record, session_work& work,
+                               const request_framing& framing)
 {
-    if (!request.is_whole) {
-        work.facts = client.home.unreadable_facts;
+    if (!framing.is_whole) {
+        work.request.facts = client.home.unreadable_facts;
         return {analyzed_request::kind::long_query};
     }
     work.needed_statements.clear();
     work.names.clear();
-    work.way.has_end = true;
+    work.request.has_end = true;
     const auto sql = *whole_query_text(client.unread());
     const auto& facts = *analyze(client, work, sql);
     if (!facts.is_plain_read) {
@@ -138,58 +138,59 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     return {analyzed_request::kind::query, sql};
 }
 
-analyzed_request analyze_extended(session_state& session, const unit& request)
+analyzed_request analyze_extended(session_state& session, const request_framing& framing)
 {
     auto& work = session.work();
     work.needed_statements.clear();
-    work.facts = nullptr;
+    work.request.facts = nullptr;
     work.judged = nullptr;
-    work.way.is_single_statement = false;
+    work.request.is_single_statement = false;
     if (session.transaction.is_in_request()) return {analyzed_request::kind::messages};
 
     work.names.clear();
     work.portals.forget_journal();
     const bool is_whole =
-        request.type == unit::kind::extended && request.is_whole && request.has_end;
+        framing.type == request_framing::kind::extended && framing.is_whole && framing.has_end;
     if (!is_whole || session.transaction.status() == 'E' ||
-        !read_single_statement(session, request.bytes)) {
-        work.items.clear();
+        !read_single_statement(session, framing.bytes)) {
+        work.request.items.clear();
         return {analyzed_request::kind::messages};
     }
-    const auto& statement = *work.items.front().statement;
-    work.facts = statement.facts;
-    work.way.has_end = work.way.is_single_statement = true;
-    work.way.is_pipeline = false;
+    const auto& statement = *work.request.items.front().statement;
+    work.request.facts = statement.facts;
+    work.request.has_end = work.request.is_single_statement = true;
+    work.request.is_pipeline = false;
     return {analyzed_request::kind::single_statement, statement.text};
 }
 
 }  // namespace
 
-analyzed_request analyze_request(session_state& session, const unit& request)
+analyzed_request analyze_request(session_state& session, const request_framing& framing)
 {
     auto& work = session.work();
-    work.items.clear();
-    work.question = nullptr;
-    work.way.plain_read = nullptr;
-    work.way.is_command = false;
-    return request.type == unit::kind::query
-               ? analyze_query(session.client, session.record, work, request)
-               : analyze_extended(session, request);
+    work.request.items.clear();
+    work.request.question = nullptr;
+    work.request.plain_read = nullptr;
+    work.request.is_command = false;
+    return framing.type == request_framing::kind::query
+               ? analyze_query(session.client, session.record, work, framing)
+               : analyze_extended(session, framing);
 }
 
-std::optional<std::string_view> analyze_ahead(session_state& session, const unit& request)
+std::optional<std::string_view> analyze_ahead(session_state& session,
+                                              const request_framing& framing)
 {
     auto& work = session.work();
-    if (request.type == unit::kind::query) {
+    if (framing.type == request_framing::kind::query) {
         const auto sql = *whole_query_text(session.client.unread());
         analyze(session.client, work, sql);
         return sql;
     }
-    work.items.reserve(std::string_view{"PBDES"}.size());
-    if (!read_single_statement(session, request.bytes, true)) return std::nullopt;
-    const auto& statement = *work.items.front().statement;
-    work.facts = statement.facts;
-    work.way.is_single_statement = true;
+    work.request.items.reserve(std::string_view{"PBDES"}.size());
+    if (!read_single_statement(session, framing.bytes, true)) return std::nullopt;
+    const auto& statement = *work.request.items.front().statement;
+    work.request.facts = statement.facts;
+    work.request.is_single_statement = true;
     return statement.text;
 }
 
@@ -209,14 +210,14 @@ bool is_command_query(const client& client)
     return facts && !facts->is_multi() && facts->first().destination == routing::destination::local;
 }
 
-const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
+const routing::query_facts_ptr& analyze(const client& client, session_work& work,
                                         std::string_view sql)
 {
-    work.facts = client.home.facts.find_or_analyze(sql, client.text_rules);
-    return work.facts;
+    work.request.facts = client.home.facts.find_or_analyze(sql, client.text_rules);
+    return work.request.facts;
 }
 
-void require_statements_of_query(const client& client, session_record& record, unit_at_work& work)
+void require_statements_of_query(const client& client, session_record& record, session_work& work)
 {
     const auto sql = whole_query_text(client.unread());
     if (!sql) return;

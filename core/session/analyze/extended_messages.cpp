@@ -28,7 +28,7 @@ std::uint32_t portal_hash_of(std::string_view name)
 }
 
 /// Records the existing statement, if any, whose name a Parse reuses.
-void note_conflict(const session_record& record, const unit_at_work& work, request_message& item,
+void note_conflict(const session_record& record, const session_work& work, request_message& item,
                    std::string_view name)
 {
     if (auto taken = statement_named(record, work, name))
@@ -36,7 +36,7 @@ void note_conflict(const session_record& record, const unit_at_work& work, reque
 }
 
 /// Resolves the prepared statements that a message's SQL names, and the statement of its portal.
-void look_up_names(const client& client, session_record& record, unit_at_work& work,
+void look_up_names(const client& client, session_record& record, session_work& work,
                    request_message& item)
 {
     if (names_statements(item) && !item.statement->is_sql) {
@@ -85,7 +85,7 @@ void decode_message(session_state& session, protocol::frame_header header, std::
             // The server must reject a duplicate name itself, so it needs the existing statement.
             if (item.name_bytes > 0)
                 note_conflict(session.record, session.work(), item, parse->statement);
-            item.statement = statement_of(session.client, session.record, session.lease, *parse);
+            item.statement = statement_of(session.client, session.record, session.checkout, *parse);
         }
         break;
     case 'B':
@@ -139,7 +139,7 @@ void decode_message(session_state& session, protocol::frame_header header, std::
 }
 
 request_message decode_message_head(const client& client, const session_record& record,
-                                    const unit_at_work& work, protocol::frame_header header)
+                                    const session_work& work, protocol::frame_header header)
 {
     request_message item;
     item.type = header.type;
@@ -172,7 +172,7 @@ request_message decode_message_head(const client& client, const session_record& 
     return item;
 }
 
-bool is_for_command(const unit_at_work& work, const request_message& item)
+bool is_for_command(const session_work& work, const request_message& item)
 {
     const bool is_command = item.statement && item.statement->is_command();
     if (!item.names_portal || (item.type == 'B' && (is_command || item.name.empty())))
@@ -181,7 +181,7 @@ bool is_for_command(const unit_at_work& work, const request_message& item)
     return opened && opened->command;
 }
 
-void save_statement_name(unit_at_work& work, const request_message& item)
+void save_statement_name(session_work& work, const request_message& item)
 {
     const bool is_parse = item.type == 'P' && item.statement;
     const bool is_close = item.type == 'C' && !item.names_portal;
@@ -189,7 +189,7 @@ void save_statement_name(unit_at_work& work, const request_message& item)
         work.names.keep(is_parse ? std::string_view{item.statement->name} : item.name);
 }
 
-void apply_message(unit_at_work& work, const request_message& item)
+void apply_message(session_work& work, const request_message& item)
 {
     if (item.is_broken) return;
     switch (item.type) {
@@ -230,12 +230,12 @@ bool changes_session_state(const session_record& record, const request_message& 
     }
 }
 
-bool has_pending_state_change(unit_at_work& work, const server_link& link)
+bool has_pending_state_change(session_work& work, const server_link& link)
 {
-    if (work.now.has_pending_state_change() &&
+    if (work.progress.has_pending_state_change() &&
         (link.ledger.is_settled() || link.ledger.is_skipping()))
-        work.now.confirm_state_change();
-    return work.now.has_pending_state_change();
+        work.progress.confirm_state_change();
+    return work.progress.has_pending_state_change();
 }
 
 bool is_renamed(const request_message& item)

@@ -13,19 +13,19 @@ void decode_message(session_state& session, protocol::frame_header header, std::
 /// Decodes only the names of a Parse or Bind that is too long to buffer. Such a statement cannot be
 /// replayed: it stays on the primary, and its text serves only the log.
 request_message decode_message_head(const client& client, const session_record& record,
-                                    const unit_at_work& work, protocol::frame_header header);
+                                    const session_work& work, protocol::frame_header header);
 /// Returns true if the message names a statement or portal of a command that pgtorii answers
 /// itself. Call it before apply_message().
-bool is_for_command(const unit_at_work& work, const request_message& item);
+bool is_for_command(const session_work& work, const request_message& item);
 /// Saves the meaning of a statement name that this message may change, so that it can be restored.
-void save_statement_name(unit_at_work& work, const request_message& item);
+void save_statement_name(session_work& work, const request_message& item);
 /// Records the statement or portal that a Parse, Bind or Close creates or removes.
-void apply_message(unit_at_work& work, const request_message& item);
+void apply_message(session_work& work, const request_message& item);
 /// Returns true if the message changes settings or statement names, on which later messages depend.
 bool changes_session_state(const session_record& record, const request_message& item);
 /// Returns true while a message that changes settings or statement names is unanswered. Messages
 /// that depend on it must wait, or the session might replay the wrong state.
-bool has_pending_state_change(unit_at_work& work, const server_link& link);
+bool has_pending_state_change(session_work& work, const server_link& link);
 /// Returns true if the message names a statement that has another name on server connections.
 bool is_renamed(const request_message& item);
 /// Returns the statement that the server needs before this message, or null if none is known.

@@ -29,19 +29,19 @@ std::string_view find_long_statement(std::span<const std::byte> request)
 
 }  // namespace
 
-void release_long_statement(const client& client, session_record& record, unit_at_work& work)
+void release_long_statement(const client& client, session_record& record, session_work& work)
 {
     const auto unnamed = record.prepared.find({});
     const auto runs_it = [&unnamed](const request_message& item) {
         return item.type == 'E' && item.statement && item.statement->id == unnamed->id;
     };
     if (!unnamed || unnamed->text.size() <= inline_analysis_bytes_max ||
-        std::ranges::none_of(work.items, runs_it) ||
+        std::ranges::none_of(work.request.items, runs_it) ||
         prepared_statements::total_size() <= request_memory::statement_text_limit(*client.settings))
         return;
     record.prepared.remove(std::string{});
     record.last_unnamed = nullptr;
-    work.items.clear();
+    work.request.items.clear();
     work.names.clear();
     work.judged = nullptr;
     for (auto* const notes : {&work.parses, &work.executes, &work.bound, &work.described})

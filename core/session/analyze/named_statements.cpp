@@ -36,7 +36,7 @@ std::uint64_t content_of(const client& client, const session_record& record,
 }
 
 /// Returns the session's prepared statements at this point of the request, in order of creation.
-std::vector<prepared_ptr> all_statements(const session_record& record, const unit_at_work& work)
+std::vector<prepared_ptr> all_statements(const session_record& record, const session_work& work)
 {
     auto all = work.names.all(record.prepared);
     std::erase_if(all, [](const prepared_ptr& each) { return each->is_cut || each->is_command(); });
@@ -46,7 +46,7 @@ std::vector<prepared_ptr> all_statements(const session_record& record, const uni
 
 }  // namespace
 
-prepared_ptr statement_named(const session_record& record, const unit_at_work& work,
+prepared_ptr statement_named(const session_record& record, const session_work& work,
                              std::string_view name)
 {
     return work.names.find(std::string{significant_part(name)}, record.prepared);
@@ -73,7 +73,7 @@ bool names_statements(const request_message& item)
            first.lists_statements;
 }
 
-void for_each_nested_statement(const session_record& record, const unit_at_work& work,
+void for_each_nested_statement(const session_record& record, const session_work& work,
                                const routing::statement_facts& facts,
                                const statement_visitor& visit, int depth)
 {
@@ -113,7 +113,7 @@ prepared_ptr as_parsed_now(const client& client, session_record& record, prepare
     return statement;
 }
 
-prepared_ptr statement_of(const client& client, session_record& record, const lease& lease,
+prepared_ptr statement_of(const client& client, session_record& record, const checkout& checkout,
                           const protocol::parse_message& parse)
 {
     const auto has_types_of = [&parse](const prepared_statement& known) {
@@ -146,7 +146,7 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
     statement->search_path = record.settings.search_path_now();
     // A statement that names or lists prepared statements is not shared. Shared statements are
     // closed to hide them from it, and it must not be among them.
-    if (!parse.statement.empty() && lease.shares_connections() &&
+    if (!parse.statement.empty() && checkout.shares_connections() &&
         !statement->facts->names_statements) {
         statement->content = content_of(client, record, *statement);
         if (statement->content != 0) statement->shared_name = shared_name_of(statement->content);
@@ -160,7 +160,7 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
     return statement;
 }
 
-void require_named_statements(const client& client, session_record& record, unit_at_work& work,
+void require_named_statements(const client& client, session_record& record, session_work& work,
                               const routing::statement_facts& facts)
 {
     if (facts.lists_statements) {
@@ -188,14 +188,14 @@ void require_named_statements(const client& client, session_record& record, unit
     }
 }
 
-void require_sql_prepared_statements(const session_record& record, unit_at_work& work)
+void require_sql_prepared_statements(const session_record& record, session_work& work)
 {
     record.prepared.for_each_named([&](const prepared_ptr& each) {
         if (each->is_sql) work.needed_statements.push_back(each);
     });
 }
 
-void note_text_setting_changed(session_record& record, const lease& lease)
+void note_text_setting_changed(session_record& record, const checkout& checkout)
 {
     const auto mark = [](const prepared_ptr& each) {
         if (each) each->may_be_misread = true;
@@ -204,14 +204,14 @@ void note_text_setting_changed(session_record& record, const lease& lease)
     mark(record.prepared.find({}));
     record.last_unnamed = nullptr;
     // A later statement with the same text must not reuse one that may be parsed differently.
-    for (const auto& link : lease.links) {
+    for (const auto& link : checkout.links) {
         for (auto& [name, entry] : link->statements) entry.content = 0;
     }
 }
 
-void close_everywhere(const lease& lease, const std::string& name)
+void close_everywhere(const checkout& checkout, const std::string& name)
 {
-    for (const auto& link : lease.links) {
+    for (const auto& link : checkout.links) {
         if (link->statements.contains(name)) link->names_to_close.push_back(name);
     }
 }
@@ -223,7 +223,7 @@ void close_locally(session_state& session, const request_message& item)
     } else if (item.statement) {
         session.work().names.forget(item.statement->name);
         session.record.prepared.remove(item.statement->name);
-        close_everywhere(session.lease, item.statement->name);
+        close_everywhere(session.checkout, item.statement->name);
     }
     session.home().replies.close_complete();
 }
@@ -244,15 +244,15 @@ void note_prepared(const client& client, session_record& record, server_link& li
     record.prepared.add_undescribed(std::move(statement));
 }
 
-void note_closed(session_record& record, const lease& lease, const prepared_statement& closed)
+void note_closed(session_record& record, const checkout& checkout, const prepared_statement& closed)
 {
     // as_parsed_now() may have replaced the statement since the Close was sent.
     const auto known = record.prepared.find(closed.name);
     if (known && known->text == closed.text) record.prepared.remove(closed.name);
-    close_everywhere(lease, closed.name);
+    close_everywhere(checkout, closed.name);
 }
 
-void forget_statements(session_record& record, const lease& lease, unit_at_work& work,
+void forget_statements(session_record& record, const checkout& checkout, session_work& work,
                        server_link& link, const std::string& name)
 {
     const auto forget = [&](const std::string& each) {
@@ -262,12 +262,12 @@ void forget_statements(session_record& record, const lease& lease, unit_at_work&
         if (is_on_server && known && entry->second.id == known->id) link.statements.erase(entry);
         record.prepared.remove(each);
         work.names.forget(each);
-        close_everywhere(lease, each);
+        close_everywhere(checkout, each);
     };
     if (!name.empty() && name != "all") return forget(name);
     // The unnamed statement survives DEALLOCATE ALL. Only a Query or another Parse drops it.
     std::vector<std::string> names;
-    for (const auto& each : lease.links) {
+    for (const auto& each : checkout.links) {
         for (const auto& [known, id] : each->statements) {
             if (!known.empty()) names.push_back(known);
         }

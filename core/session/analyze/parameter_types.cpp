@@ -35,7 +35,7 @@ bool needs_internal_describe(const request_message& item, std::span<const std::b
     return !described || described->kind != 'S' || described->name != name;
 }
 
-void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
+void send_internal_describe(session_home& home, session_work& work, server_link& link,
                             const prepared_ptr& statement, consumer who)
 {
     internal_messages{home, link, who}

@@ -15,7 +15,7 @@ namespace pgtorii::core {
 /// the client's input after the message, as far as it has arrived.
 bool needs_internal_describe(const request_message& item, std::span<const std::byte> following);
 /// Sends an internal Describe for the statement's parameter types, as part of the client's request.
-void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
+void send_internal_describe(session_home& home, session_work& work, server_link& link,
                             const prepared_ptr& statement,
                             protocol::consumer who = protocol::consumer::replay);
 /// Records whether a Bind sends binary values for parameters whose types the server has inferred.

@@ -1,7 +1,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/settings/setting_kinds.hpp"
 #include "routing/sql/builtin_names.hpp"
 
@@ -11,9 +11,9 @@
 
 namespace pgtorii::core {
 
-using routing::doubt;
+using routing::statement_effects;
 using routing::statement_kind;
-using routing::verdict;
+using routing::uncertainty;
 
 namespace {
 
@@ -32,83 +32,85 @@ bool may_end_pin(const routing::statement_facts& facts)
 }
 
 /// pin_unknown_functions = trust covers only functions, not statements with unknown effects.
-bool is_trusted(const client& client, doubt cause)
+bool is_trusted(const client& client, uncertainty cause)
 {
-    return cause <= doubt::unseen_function &&
+    return cause <= uncertainty::unseen_function &&
            client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
 }
 
 /// Returns the reason that SHOW POOL_PINS displays.
-const char* pin_reason_for(doubt cause)
+const char* pin_reason_for(uncertainty cause)
 {
     switch (cause) {
-    case doubt::no_facts:
-    case doubt::unresolved_name: return "a function behind a table, perhaps";
-    case doubt::event_trigger: return "a trigger, perhaps";
-    case doubt::code_of_table: return "a function behind a table";
-    case doubt::unseen_function:
-    case doubt::function: return "a function of users";
+    case uncertainty::no_facts:
+    case uncertainty::unresolved_name: return "a function behind a table, perhaps";
+    case uncertainty::event_trigger: return "a trigger, perhaps";
+    case uncertainty::code_of_table: return "a function behind a table";
+    case uncertainty::unseen_function:
+    case uncertainty::function: return "a function of users";
     default: return "a statement that may have any effect";
     }
 }
 
 /// Pins the session for state that is known to persist. Temporary tables and similar objects pin it
 /// only once they exist: see pin_for_completed().
-void pin_for_state(session_state& session, const verdict& found)
+void pin_for_state(session_state& session, const statement_effects& found)
 {
-    if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
-    if (found.leaves(verdict::advisory_locks))
+    if (found.leaves(statement_effects::connections)) pin(session, "dblink_connect()");
+    if (found.leaves(statement_effects::advisory_locks))
         pin(session, "advisory locks", pin_end::audit, pinning::advisory_locks);
-    if (found.leaves(verdict::custom_settings)) pin(session, "set_config() of a custom setting");
-    if (found.leaves(verdict::settings)) pin(session, "set_config()", pin_end::audit);
-    if (found.leaves(verdict::temporary_tables) && found.leaves(verdict::anything))
+    if (found.leaves(statement_effects::custom_settings))
+        pin(session, "set_config() of a custom setting");
+    if (found.leaves(statement_effects::settings)) pin(session, "set_config()", pin_end::audit);
+    if (found.leaves(statement_effects::temporary_tables) &&
+        found.leaves(statement_effects::anything))
         pin(session, "temporary tables", pin_end::audit);  // the more specific reason
-    if (found.leaves(verdict::random_seed)) pin(session, "the seed of random()");
-    if (found.leaves(verdict::library)) pin(session, "LOAD");
-    if (found.leaves(verdict::process_state))
+    if (found.leaves(statement_effects::random_seed)) pin(session, "the seed of random()");
+    if (found.leaves(statement_effects::library)) pin(session, "LOAD");
+    if (found.leaves(statement_effects::process_state))
         pin(session, "a function whose effect stays with its session");
 }
 
-void pin_for_unknown_effects(session_state& session, doubt cause)
+void pin_for_unknown_effects(session_state& session, uncertainty cause)
 {
     const auto& work = session.work();
-    const bool is_long = work.facts == session.home().unreadable_facts;
+    const bool is_long = work.request.facts == session.home().unreadable_facts;
     const bool uses_state_check =
         routing::is_unlikely(cause) ||
-        (cause == doubt::unparsed && is_trusted(session.client, doubt::function));
+        (cause == uncertainty::unparsed && is_trusted(session.client, uncertainty::function));
     pin(session, is_long ? "a text longer than long_statement_size_max" : pin_reason_for(cause),
         uses_state_check ? pin_end::audit : unpin_condition_for_unknown_function(session.client));
 }
 
 /// Records that the connection may have settings that the session has not recorded.
-void mark_unknown_state(const lease& lease, pending_effects& effects, server_link& link,
-                        doubt cause)
+void mark_unknown_state(const checkout& checkout, pending_effects& effects, server_link& link,
+                        uncertainty cause)
 {
-    link.residue.add_unknown_state(cause, link.node() != lease.main_node());
+    link.residue.add_unknown_state(cause, link.node() != checkout.main_node());
     effects.note_unknown_state();
 }
 
-void note_unknown_state(session_state& session, server_link& link, doubt cause)
+void note_unknown_state(session_state& session, server_link& link, uncertainty cause)
 {
     link.doubt_mark_statement();
     link.doubt_reset_statements();
-    if (routing::is_unlikely(cause) && !needs_effect_analysis(session.client, session.lease))
+    if (routing::is_unlikely(cause) && !needs_effect_analysis(session.client, session.checkout))
         return;
     link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
                                                  : residue::names_by_code);
     link.residue.add(residue::hidden_settings);
     link.may_have_odd_settings = true;
     if (is_trusted(session.client, cause)) return;
-    session.work().now.is_sole_pin_cause = !session.pinning.is_pinned() &&
-                                           !session.effects.search_path_may_differ() &&
-                                           !has_unknown_state(session.lease, session.effects);
-    mark_unknown_state(session.lease, session.effects, link, cause);
-    if (!routing::is_unlikely(cause) || cause == doubt::no_facts)
+    session.work().progress.is_sole_pin_cause =
+        !session.pinning.is_pinned() && !session.effects.search_path_may_differ() &&
+        !has_unknown_state(session.checkout, session.effects);
+    mark_unknown_state(session.checkout, session.effects, link, cause);
+    if (!routing::is_unlikely(cause) || cause == uncertainty::no_facts)
         session.effects.note_private_plans();
     pin_for_unknown_effects(session, cause);
-    if (!needs_effect_analysis(session.client, session.lease)) return;
+    if (!needs_effect_analysis(session.client, session.checkout)) return;
     session.effects.note_search_path_change();
-    if (link.node() == session.lease.main_node()) session.effects.note_unknown_code_on_primary();
+    if (link.node() == session.checkout.main_node()) session.effects.note_unknown_code_on_primary();
 }
 
 /// Records on the connection the custom settings that a statement may define, before it is sent.
@@ -117,7 +119,7 @@ void note_unknown_state(session_state& session, server_link& link, doubt cause)
 void note_custom_names(session_state& session, server_link& link, const auto& facts)
 {
     const bool is_refused =
-        session.transaction.status() == 'E' && !session.work().now.may_end_failed_state;
+        session.transaction.status() == 'E' && !session.work().progress.may_end_failed_state;
     if (is_refused || !link.custom_names.add(facts, session.client.identity())) return;
     if (link.custom_names == session.record.custom_names)
         link.custom_names = session.record.custom_names;
@@ -131,12 +133,12 @@ void recheck_read_pin(session_state& session, server_link& link,
     const bool may_change = facts.calls_set_config ||
                             (facts.creates_temp && !facts.drops_at_commit) ||
                             (tracker.is_pinned() && (facts.effects_unknown || may_end_pin(facts)));
-    if (!may_change || link.node() != session.lease.main_node()) return;
+    if (!may_change || link.node() != session.checkout.main_node()) return;
     tracker.doubt_pin();
-    mark_unknown_state(session.lease, session.effects, link, doubt::no_facts);
+    mark_unknown_state(session.checkout, session.effects, link, uncertainty::no_facts);
 }
 
-void note_temporary(session_state& session, const verdict& found)
+void note_temporary(session_state& session, const statement_effects& found)
 {
     auto& tables = session.record.temporary;
     auto& effects = session.effects;
@@ -173,8 +175,9 @@ bool is_rollback(session_state& session)
 {
     const auto& work = session.work();
     const auto& tracker = session.record.tracker;
-    return tracker.unit_is_single() && !work.way.is_pipeline && !work.now.has_failed() &&
-           work.items.empty() && work.facts && work.facts->first().kind == statement_kind::rollback;
+    return tracker.unit_is_single() && !work.request.is_pipeline && !work.progress.has_failed() &&
+           work.request.items.empty() && work.request.facts &&
+           work.request.facts->first().kind == statement_kind::rollback;
 }
 
 /// Returns true if the statement changes a setting that affects how literals are parsed.
@@ -192,9 +195,9 @@ bool may_change_literals(session_record& record, const routing::statement_facts&
 
 void pin(session_state& session, const char* reason, pin_end until, std::uint8_t state_kinds)
 {
-    session.work().now.pins = true;
-    session.pinning.suspect_state(reason, session.lease.main_node(), until);
-    if (session.lease.shares_connections()) session.pinning.pin(reason, state_kinds);
+    session.work().progress.pins = true;
+    session.pinning.suspect_state(reason, session.checkout.main_node(), until);
+    if (session.checkout.shares_connections()) session.pinning.pin(reason, state_kinds);
 }
 
 pin_end unpin_condition_for_unknown_function(const client& client)
@@ -222,16 +225,18 @@ void show_read_pin(const client& client, const session_record& record, pinning& 
     pinning.list_unless_pinned(is_relevant ? reason : nullptr);
 }
 
-void note_verdict(session_state& session, server_link& link, const verdict& found)
+void note_effects(session_state& session, server_link& link, const statement_effects& found)
 {
     auto& effects = session.effects;
     auto& pinning = session.pinning;
-    const bool is_main = link.node() == session.lease.main_node();
+    const bool is_main = link.node() == session.checkout.main_node();
     const bool is_main_free = pinning.state_node() < 0;
     if (found.state != 0) {
-        if (found.state != verdict::recorded_settings) link.residue.add(residue::pinning_state);
-        if (found.leaves(verdict::connections)) link.residue.add(residue::permanent_state);
-        if (found.leaves(verdict::temporary_tables)) {
+        if (found.state != statement_effects::recorded_settings)
+            link.residue.add(residue::pinning_state);
+        if (found.leaves(statement_effects::connections))
+            link.residue.add(residue::permanent_state);
+        if (found.leaves(statement_effects::temporary_tables)) {
             note_temporary(session, found);
             link.catalog_counters.note_known_write(session.home().loop.now());
         }
@@ -240,44 +245,48 @@ void note_verdict(session_state& session, server_link& link, const verdict& foun
             session.record.custom_names.add_computed_locally();
         }
         pin_for_state(session, found);
-        if (found.leaves(verdict::settings | verdict::set_by_code) ||
-            found.doubt >= doubt::unparsed)
+        if (found.leaves(statement_effects::settings | statement_effects::set_by_code) ||
+            found.uncertainty >= uncertainty::unparsed)
             link.listed_settings.expect_change();
-        if (found.leaves(verdict::settings | verdict::custom_settings)) {
+        if (found.leaves(statement_effects::settings | statement_effects::custom_settings)) {
             link.residue.add(residue::names_by_code);
-            if (found.leaves(verdict::namespace_))
+            if (found.leaves(statement_effects::namespace_))
                 effects.note_private_plans();  // a setting with an unknown name may affect plans
-            mark_unknown_state(session.lease, effects, link, doubt::function);
+            mark_unknown_state(session.checkout, effects, link, uncertainty::function);
         }
-        if (found.leaves(verdict::custom_settings))
+        if (found.leaves(statement_effects::custom_settings))
             session.record.tracker.pin(routing::session_tracker::pin_cause::custom_setting);
-        if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
+        if (found.leaves(statement_effects::anything))
+            note_unknown_state(session, link, found.uncertainty);
     }
     // The code may have been replaced since its analysis.
     if (found.has_replaceable_code) link.residue.add(residue::hidden_settings);
     const bool pins_code =
-        session.lease.shares_connections() &&
+        session.checkout.shares_connections() &&
         session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
-    if (found.runs_code && pins_code) pin(session, pin_reason_for(doubt::function));
+    if (found.runs_code && pins_code) pin(session, pin_reason_for(uncertainty::function));
     if (!is_main && is_main_free) pinning.withdraw_suspicion();
-    link.judged_names.add(found.doubt == doubt::none ? found.used_names : routing::all_names);
+    link.judged_names.add(found.uncertainty == uncertainty::none ? found.used_names
+                                                                 : routing::all_names);
     if (found.folds_settings) effects.note_private_plans();
     effects.catalog.add_ddl(found.ddl, found.changed_names);
-    if (!is_main || !needs_effect_analysis(session.client, session.lease)) return;
+    if (!is_main || !needs_effect_analysis(session.client, session.checkout)) return;
     // RESET undoes a login trigger's settings, but the connection for catalog lookups still has
     // them.
-    if (found.leaves(verdict::namespace_) ||
-        (link.residue.has(residue::login_trigger) && found.leaves(verdict::recorded_settings)))
+    if (found.leaves(statement_effects::namespace_) ||
+        (link.residue.has(residue::login_trigger) &&
+         found.leaves(statement_effects::recorded_settings)))
         effects.note_search_path_change();
     if (found.catalog == routing::catalog_effect::unknown ||
-        (found.catalog == routing::catalog_effect::changes && found.doubt != doubt::none))
+        (found.catalog == routing::catalog_effect::changes &&
+         found.uncertainty != uncertainty::none))
         effects.catalog.note_unknown_change();
     const bool relies_on_catalog = found.writes == routing::extent::tables || found.runs_code;
     if (relies_on_catalog)
         effects.catalog.rely_on_names(found.used_names & ~routing::dependent_objects);
     if ((relies_on_catalog || found.changed_names != 0) && !effects.catalog.has_dependency())
         effects.catalog.rely_on_revision(
-            session.client.catalog().min_revision_for(session.work().way.catalog_revision));
+            session.client.catalog().min_revision_for(session.work().request.catalog_revision));
 }
 
 void note_defined_settings(session_state& session, server_link& link,
@@ -293,7 +302,7 @@ void note_defined_settings(session_state& session, server_link& link,
             if (each.names_settings) session.effects.catalog.note_setting_names();
 
             if (session.pinning.is_pinned() && may_end_pin(each)) session.pinning.request_check();
-            if (!session.lease.shares_connections()) recheck_read_pin(session, link, each);
+            if (!session.checkout.shares_connections()) recheck_read_pin(session, link, each);
         });
 }
 
@@ -318,7 +327,7 @@ void note_bound_settings(session_state& session, server_link& link,
 bool review_transaction_effects(session_state& session, server_link& link, char status)
 {
     auto& effects = session.effects;
-    auto& progress = session.work().now;
+    auto& progress = session.work().progress;
     auto& catalog = session.client.catalog();
     // The statement may have run newer code than the catalog cache described.
     const auto [relied_on, used] = effects.catalog.take_dependency();
@@ -349,7 +358,7 @@ bool review_transaction_effects(session_state& session, server_link& link, char 
     }
     if (has_concurrent_ddl ||
         (effects.commit_may_run_code() && !link.residue.has(residue::unknown_state)))
-        note_unknown_state(session, link, doubt::no_facts);
+        note_unknown_state(session, link, uncertainty::no_facts);
     session.pinning.note_answer();
     if (status == 'I') effects.end_transaction();
     // After known DDL, a query for catalog changes would always find some, so assume the worst.
@@ -372,7 +381,7 @@ void withdraw_ddl(session_state& session)
 {
     auto& effects = session.effects;
     effects.catalog.forget_ddl();
-    if (session.work().now.is_sole_pin_cause) (void)effects.catalog.take_unknown_change();
+    if (session.work().progress.is_sole_pin_cause) (void)effects.catalog.take_unknown_change();
 }
 
 void withdraw_effects(session_state& session, server_link& link)
@@ -384,13 +393,13 @@ void withdraw_effects(session_state& session, server_link& link)
         withdraw_ddl(session);
         (void)effects.catalog.take_dependency();
     }
-    if (!session.work().now.is_sole_pin_cause ||
+    if (!session.work().progress.is_sole_pin_cause ||
         (session.pinning.state_kinds() & pinning::long_statement) != 0)
         return;
     link.residue.remove(residue::unknown_state);
     effects.confirm_state();
     if (is_alone) effects.end_transaction();
-    if (session.lease.shares_connections())
+    if (session.checkout.shares_connections())
         session.pinning.unpin();
     else
         session.pinning.withdraw_suspicion();
@@ -399,7 +408,7 @@ void withdraw_effects(session_state& session, server_link& link)
 void publish_ddl(session_state& session, bool has_ended, char status)
 {
     auto& effects = session.effects;
-    session.lease.prefer_last_connections();
+    session.checkout.prefer_last_connections();
     auto& catalog = session.client.catalog();
     // Statements that the transaction prepares from now on may have another result type.
     if (!has_ended) {
@@ -420,24 +429,24 @@ void publish_ddl(session_state& session, bool has_ended, char status)
     if (status == 'I' || session.record.tracker.unit_is_single()) effects.catalog.forget_ddl();
 }
 
-bool has_unknown_state(const lease& lease, const pending_effects& effects)
+bool has_unknown_state(const checkout& checkout, const pending_effects& effects)
 {
     return effects.may_have_unknown_state() &&
-           std::ranges::any_of(lease.links, [](const auto& link) {
+           std::ranges::any_of(checkout.links, [](const auto& link) {
                return link->residue.has(residue::unknown_state);
            });
 }
 
 bool may_check_primary(const session_record& record, const transaction& transaction,
-                       const lease& lease)
+                       const checkout& checkout)
 {
-    return (!lease.shares_connections() || transaction.status() == 'T') &&
+    return (!checkout.shares_connections() || transaction.status() == 'T') &&
            transaction.status() != 'E' && !transaction.is_in_request() &&
            !record.settings.has_uncommitted();
 }
 
-std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
-                                            const unit_at_work& work, const server_link& link,
+std::vector<std::string> foreign_statements(const session_record& record, const checkout& checkout,
+                                            const session_work& work, const server_link& link,
                                             const routing::query_facts& facts)
 {
     std::vector<std::string> found;
@@ -446,7 +455,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     }
     const auto is_foreign = [&](const std::string& name, const placed_statement& entry) {
         if (name.empty() || entry.is_closed) return false;  // SQL cannot name the unnamed statement
-        if (!lease.shares_connections() && name != mark_statement_name &&
+        if (!checkout.shares_connections() && name != mark_statement_name &&
             entry.id != catalog_statement)
             return false;
         const auto known = record.prepared.find(name);
@@ -484,9 +493,9 @@ void pin_for_unparsed_text(session_state& session, server_link& link,
                            const routing::statement_facts& facts)
 {
     if (facts.kind != statement_kind::unparsed || !facts.keeps_custom_setting) return;
-    auto found = verdict::harmless();
-    found.state = verdict::custom_settings;
-    note_verdict(session, link, found);
+    auto found = statement_effects::harmless();
+    found.state = statement_effects::custom_settings;
+    note_effects(session, link, found);
 }
 
 void pin_for_completed(session_state& session, const server_link& link,

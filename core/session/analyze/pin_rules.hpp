@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/session_state.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include <span>
 
@@ -26,7 +26,8 @@ void show_read_pin(const client& client, const session_record& record, pinning& 
 
 /// Records the state that a statement with these effects may leave on `link`, and pins the session
 /// for it.
-void note_verdict(session_state& session, server_link& link, const routing::verdict& found);
+void note_effects(session_state& session, server_link& link,
+                  const routing::statement_effects& found);
 /// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
 void note_defined_settings(session_state& session, server_link& link,
                            const routing::statement_facts& facts);
@@ -34,7 +35,7 @@ void note_defined_settings(session_state& session, server_link& link,
 void note_bound_settings(session_state& session, server_link& link,
                          const prepared_statement& executed);
 
-/// Records what a query does to the session's temporary tables. Call it after note_verdict().
+/// Records what a query does to the session's temporary tables. Call it after note_effects().
 void note_temporary_ddl(session_record& record, const routing::query_facts& text);
 /// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
 /// client's ReadyForQuery must wait until the server has been asked for catalog changes.
@@ -47,14 +48,14 @@ void withdraw_effects(session_state& session, server_link& link);
 /// Reports the DDL of a transaction to the catalog cache, before the client gets ReadyForQuery.
 void publish_ddl(session_state& session, bool has_ended, char status);
 /// Returns true if one of the session's servers may have unrecorded settings.
-bool has_unknown_state(const lease& lease, const pending_effects& effects);
+bool has_unknown_state(const checkout& checkout, const pending_effects& effects);
 /// Returns true if a request may start a state check on the primary. With shared connections that
 /// is only inside a transaction: between transactions the check runs as soon as the client pauses.
 bool may_check_primary(const session_record& record, const transaction& transaction,
-                       const lease& lease);
+                       const checkout& checkout);
 /// Returns the names of other sessions' statements on `link` that this text may name or list.
-std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
-                                            const unit_at_work& work, const server_link& link,
+std::vector<std::string> foreign_statements(const session_record& record, const checkout& checkout,
+                                            const session_work& work, const server_link& link,
                                             const routing::query_facts& facts);
 
 /// Pins the session for state that a completed statement has left on this server only.

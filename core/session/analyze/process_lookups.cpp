@@ -40,7 +40,7 @@ std::string text_with_process_ids(const session_record& record, const routing::q
     return routing::inline_arguments(sql, prepared->query());
 }
 
-void look_up_sessions(const client& client, unit_at_work& work,
+void look_up_sessions(const client& client, session_work& work,
                       const routing::process_id_uses& uses, process_arguments& arguments)
 {
     const auto look_up = [&](const routing::integer_operand& operand) {
@@ -55,19 +55,19 @@ void look_up_sessions(const client& client, unit_at_work& work,
     for (const auto& each : uses.filters) look_up(each.process);
 }
 
-void look_up_for_query(const client& client, const session_record& record, unit_at_work& work,
+void look_up_for_query(const client& client, const session_record& record, session_work& work,
                        std::string_view sql)
 {
     process_arguments arguments;
-    for (const auto& each : work.facts->statements) {
-        const auto text = text_with_process_ids(record, *work.facts, each, sql);
+    for (const auto& each : work.request.facts->statements) {
+        const auto text = text_with_process_ids(record, *work.request.facts, each, sql);
         if (!text.empty())
             look_up_sessions(client, work, routing::find_process_ids(text), arguments);
     }
-    if (awaits_session_lookup(work)) work.question = work.facts;
+    if (awaits_session_lookup(work)) work.request.question = work.request.facts;
 }
 
-void look_up_for_bind(const client& client, unit_at_work& work, request_message& item,
+void look_up_for_bind(const client& client, session_work& work, request_message& item,
                       std::span<const std::byte> body)
 {
     const auto& statement = *item.statement;
@@ -78,7 +78,7 @@ void look_up_for_bind(const client& client, unit_at_work& work, request_message&
         arguments.parameters.push_back(integer_of(each));
     look_up_sessions(client, work, uses, arguments);
     if (awaits_session_lookup(work))
-        work.question = statement.facts;
+        work.request.question = statement.facts;
     else if (arguments.sessions.empty() && uses.backend_pid_calls.empty())
         return;
     auto& portals = work.use_process_ids().portals;
@@ -87,7 +87,7 @@ void look_up_for_bind(const client& client, unit_at_work& work, request_message&
     portals[item.bound_statement()].arguments = std::move(arguments);
 }
 
-bool awaits_session_lookup(const unit_at_work& work)
+bool awaits_session_lookup(const session_work& work)
 {
     return work.process_ids && std::ranges::any_of(work.process_ids->lookups, [](const auto& each) {
                return !each.second->is_answered;

@@ -78,12 +78,12 @@ std::span<const std::byte> skip_closes(std::span<const std::byte> messages)
     return messages;
 }
 
-bool is_close_before_query(std::span<const std::byte> messages, const unit& request)
+bool is_close_before_query(std::span<const std::byte> messages, const request_framing& framing)
 {
-    if (request.has_end || request.bytes == 0) return false;
+    if (framing.has_end || framing.bytes == 0) return false;
     const auto rest = skip_closes(messages);
     const auto next = protocol::peek_header(rest);
-    return messages.size() - rest.size() == request.bytes && next && next->type == 'Q';
+    return messages.size() - rest.size() == framing.bytes && next && next->type == 'Q';
 }
 
 }  // namespace pgtorii::core

@@ -57,6 +57,6 @@ std::span<const std::byte> skip_closes(std::span<const std::byte> messages);
 
 /// Returns true if the request consists of Close messages, and a Query follows without a Sync.
 /// pgjdbc closes its portals that way.
-bool is_close_before_query(std::span<const std::byte> messages, const unit& request);
+bool is_close_before_query(std::span<const std::byte> messages, const request_framing& framing);
 
 }  // namespace pgtorii::core

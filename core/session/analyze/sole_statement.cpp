@@ -11,22 +11,24 @@
 namespace pgtorii::core {
 
 std::optional<sole_statement> sole_statement_of(std::span<const std::byte> input,
-                                                const unit_at_work& work, const unit& request)
+                                                const session_work& work,
+                                                const request_framing& framing)
 {
     constexpr auto header_bytes = protocol::frame_header::size;
-    if (!request.is_whole || !request.has_end || !work.facts || work.facts->is_multi())
+    if (!framing.is_whole || !framing.has_end || !work.request.facts ||
+        work.request.facts->is_multi())
         return std::nullopt;
-    const auto bytes = input.first(request.bytes);
-    if (request.type == unit::kind::query) {
+    const auto bytes = input.first(framing.bytes);
+    if (framing.type == request_framing::kind::query) {
         const auto text = protocol::as_text(bytes.subspan(header_bytes));
         if (text.empty() || text.find('\0') != text.size() - 1) return std::nullopt;
-        return sole_statement{work.facts, text.substr(0, text.size() - 1),
-                              work.facts->first().assignments};
+        return sole_statement{work.request.facts, text.substr(0, text.size() - 1),
+                              work.request.facts->first().assignments};
     }
-    auto next = work.items.begin();
+    auto next = work.request.items.begin();
     const auto take = [&](char type) -> const request_message* {
         const bool fits =
-            next != work.items.end() && next->type == type && !next->is_broken &&
+            next != work.request.items.end() && next->type == type && !next->is_broken &&
             !next->extra().conflict &&
             (type == 'P' || type == 'S' || (next->names_portal && next->name.empty()));
         return fits ? &*next++ : nullptr;
@@ -56,12 +58,12 @@ std::string_view tag_of_begin(const sole_statement& begin)
     return is_start ? "START TRANSACTION" : "BEGIN";
 }
 
-void add_completion(session_home& home, session_record& record, unit_at_work& work,
+void add_completion(session_home& home, session_record& record, session_work& work,
                     std::string_view tag)
 {
     auto& out = home.replies;
-    if (work.items.empty()) drop_unnamed_objects(record, work);
-    for (const auto& item : work.items) {
+    if (work.request.items.empty()) drop_unnamed_objects(record, work);
+    for (const auto& item : work.request.items) {
         if (item.type == 'P') {
             record.prepared.add(item.statement);
             out.parse_complete();

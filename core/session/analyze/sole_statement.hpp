@@ -21,12 +21,13 @@ struct sole_statement {
 /// Returns the only statement of the analyzed request, whose messages `input` begins with. Accepts
 /// a Query, or [Parse] Bind [Describe] Execute Sync with the unnamed portal.
 std::optional<sole_statement> sole_statement_of(std::span<const std::byte> input,
-                                                const unit_at_work& work, const unit& request);
+                                                const session_work& work,
+                                                const request_framing& framing);
 /// Returns false if a server might refuse the statement, for its parameters or its encoding.
 bool is_certain_to_succeed(const sole_statement& statement);
 std::string_view tag_of_begin(const sole_statement& begin);
 /// Builds a server's replies to a sole statement without rows, up to CommandComplete.
-void add_completion(session_home& home, session_record& record, unit_at_work& work,
+void add_completion(session_home& home, session_record& record, session_work& work,
                     std::string_view tag);
 
 }  // namespace pgtorii::core

@@ -1,7 +1,7 @@
 #include "core/session/cache/invalidation.hpp"
 
 #include "core/cache/query_cache.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/worker/unfinished_writes.hpp"
 
 #include <algorithm>
@@ -26,16 +26,16 @@ pending_writes& writes_of(cache_state& caching)
 /// Calls `use(database, table)` for each cache version that the writes invalidate. An empty table
 /// means the whole database, and an empty database means the whole cluster.
 template <class Use>
-void for_each_written(const client& client, const routing::verdict& verdict, Use use)
+void for_each_written(const client& client, const routing::statement_effects& effects, Use use)
 {
     const std::string_view database = client.database();
     // Other instances detect DDL by the cluster-wide version.
-    const bool is_all = verdict.writes == extent::cluster ||
-                        (verdict.ddl != routing::ddl_scope::none && client.cluster().cache->shared);
+    const bool is_all = effects.writes == extent::cluster ||
+                        (effects.ddl != routing::ddl_scope::none && client.cluster().cache->shared);
     if (is_all) use({}, {});
-    if (is_all || verdict.writes == extent::database) use(database, {});
-    if (verdict.writes != extent::tables) return;
-    for (const auto& each : verdict.written) {
+    if (is_all || effects.writes == extent::database) use(database, {});
+    if (effects.writes != extent::tables) return;
+    for (const auto& each : effects.written) {
         // Older releases that share the memcached have no versions for inheritance trees.
         const bool is_tree = client.cluster().cache->shared && routing::is_tree_name(each);
         use(database, is_tree ? std::string_view{} : each);
@@ -43,12 +43,12 @@ void for_each_written(const client& client, const routing::verdict& verdict, Use
 }
 
 /// Returns the analyses of the statements that the request runs. An unknown statement yields null.
-std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work,
-                                                       const unit& request)
+std::vector<routing::query_facts_ptr> texts_of_request(const session_work& work,
+                                                       const request_framing& framing)
 {
-    if (request.type == unit::kind::query) return {work.facts};
+    if (framing.type == request_framing::kind::query) return {work.request.facts};
     std::vector<routing::query_facts_ptr> texts;
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         if (item.type != 'E' && item.type != 'B') continue;
         const auto* const run = item.statement.get();
         const bool is_prepare = run && run->facts && run->is_sql;
@@ -71,7 +71,7 @@ std::uint32_t shared_version_in(const shared_results::lookup_result& fetched)
 /// if such DDL is still in progress.
 task<bool> refresh_facts(session_state& session, const std::vector<routing::query_facts_ptr>& texts)
 {
-    if (!session.work().way.has_checked_memcached) {
+    if (!session.work().request.has_checked_memcached) {
         const auto fetched = co_await look_up_in_memcached(session, {}, hashed_name({}));
         if (fetched.what == shared_results::lookup_result::kind::being_written) co_return false;
     }
@@ -85,44 +85,47 @@ task<bool> refresh_facts(session_state& session, const std::vector<routing::quer
 }
 
 /// Returns the combined effects of a request, as far as other instances need to know them.
-task<routing::verdict> effects_of_request(session_state& session, const unit& request)
+task<routing::statement_effects> effects_of_request(session_state& session,
+                                                    const request_framing& framing)
 {
-    if (!request.is_whole) co_return routing::verdict{};
+    if (!framing.is_whole) co_return routing::statement_effects{};
     // Nothing runs yet. Writes in the rest of the request are announced in memcached later.
-    if (!session.transaction.is_in_request() && only_describes(session.work().items))
-        co_return routing::verdict::harmless();
+    if (!session.transaction.is_in_request() && only_describes(session.work().request.items))
+        co_return routing::statement_effects::harmless();
     // DDL in the rest of the request is announced in memcached after it has run: see end_writes().
-    if (!request.has_end || request.type == unit::kind::function_call) co_return routing::verdict{};
-    const auto texts = texts_of_request(session.work(), request);
-    auto all = routing::verdict::harmless();
+    if (!framing.has_end || framing.type == request_framing::kind::function_call)
+        co_return routing::statement_effects{};
+    const auto texts = texts_of_request(session.work(), framing);
+    auto all = routing::statement_effects::harmless();
     const bool has_names = std::ranges::any_of(texts, [](const routing::query_facts_ptr& each) {
         return each && (each->names_statements || routing::needs_catalog(*each));
     });
     if (has_names && !co_await refresh_facts(session, texts))
-        all.add({.doubt = routing::doubt::no_facts});
+        all.add({.uncertainty = routing::uncertainty::no_facts});
     bool has_other_kind = false;
     for (const auto& each : texts) {
         // Names may resolve to something else by the time that this statement runs.
-        constexpr auto moves = routing::verdict::recorded_settings | routing::verdict::namespace_ |
-                               routing::verdict::temporary_tables;
+        constexpr auto moves = routing::statement_effects::recorded_settings |
+                               routing::statement_effects::namespace_ |
+                               routing::statement_effects::temporary_tables;
         if (each && (all.leaves(moves) || all.ddl != routing::ddl_scope::none) &&
             routing::needs_catalog(*each))
-            all.add({.doubt = routing::doubt::function});
+            all.add({.uncertainty = routing::uncertainty::function});
         // An earlier statement of the request may have ended the read-only transaction.
         const bool may_have_ended = session.record.tracker.is_read_only() && has_other_kind;
         if (may_have_ended && each && routing::needs_catalog(*each))
-            all.add({.doubt = routing::doubt::function});
+            all.add({.uncertainty = routing::uncertainty::function});
         all.add(possible_effects(session, each));
         has_other_kind |= !each || each->first().kind != routing::statement_kind::select;
     }
     co_return all;
 }
 
-task<> announce(client& client, cache_state& caching, const routing::verdict& verdict)
+task<> announce(client& client, cache_state& caching, const routing::statement_effects& effects)
 {
     auto& shared = *client.cluster().cache->shared;
     std::vector<std::string> tables;
-    for_each_written(client, verdict, [&](std::string_view database, std::string_view table) {
+    for_each_written(client, effects, [&](std::string_view database, std::string_view table) {
         auto name = table_versions::name_of(database, table);
         const bool is_new = std::ranges::find(tables, name) == tables.end() &&
                             !(caching.writes && caching.writes->is_announced(name));
@@ -150,18 +153,18 @@ void check_concurrent_ddl(const client& client, std::uint32_t version, shared_re
 
 }  // namespace
 
-void note_written(session_state& session, const routing::verdict& verdict)
+void note_written(session_state& session, const routing::statement_effects& effects)
 {
-    add_writes(session.client, session.work().written, verdict);
+    add_writes(session.client, session.work().written, effects);
     auto* const cache = session.cluster().cache;
     if (!cache) return;
-    for_each_written(session.client, verdict,
+    for_each_written(session.client, effects,
                      [&](std::string_view database, std::string_view table) {
                          writes_of(session.caching).add(cache->tables.of(database, table));
                      });
-    const bool is_ddl = verdict.ddl != routing::ddl_scope::none;
+    const bool is_ddl = effects.ddl != routing::ddl_scope::none;
     if (is_ddl) writes_of(session.caching).suspend(cache->tables.of(session.client.database(), {}));
-    if (is_ddl || verdict.writes == extent::cluster)
+    if (is_ddl || effects.writes == extent::cluster)
         session.effects.shared_cache.note_cluster_write();
     // Outside a transaction block every statement commits, even one that the configuration declares
     // a read.
@@ -174,7 +177,7 @@ task<> note_catalog_written(session_state& session)
 {
     auto* const cache = session.cluster().cache;
     if (!cache || !cache->shared) co_return;
-    const routing::verdict everything{.writes = extent::cluster};
+    const routing::statement_effects everything{.writes = extent::cluster};
     note_written(session, everything);
     co_await announce(session.client, session.caching, everything);
 }
@@ -194,7 +197,7 @@ void end_writes(const client& client, pending_effects& effects, cache_state& cac
 void track_unfinished_writes(session_state& session, const server_link& link)
 {
     const bool is_writer =
-        session.lease.is_exclusive || link.node() == session.transaction.writing_node();
+        session.checkout.is_exclusive || link.node() == session.transaction.writing_node();
     if (is_writer && session.effects.catalog.may_have_changed()) {
         session.cluster().note_possible_ddl(session.client.catalog());
         // The catalog cache may not learn of the commit, so no result may outlive it.
@@ -213,12 +216,12 @@ void track_unfinished_writes(session_state& session, const server_link& link)
         session.cluster().unfinished().keep(affects_cache ? std::move(cached) : nullptr, link);
 }
 
-task<> announce_writes(session_state& session, const unit& request, bool is_for_primary)
+task<> announce_writes(session_state& session, const request_framing& framing, bool is_for_primary)
 {
-    const auto found = co_await effects_of_request(session, request);
+    const auto found = co_await effects_of_request(session, framing);
     // If a standby rejects a supposed read as a write, the retry on the primary announces it.
-    const bool only_lacks_facts =
-        found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
+    const bool only_lacks_facts = found.uncertainty != routing::uncertainty::none &&
+                                  found.uncertainty <= routing::uncertainty::unresolved_name;
     if (is_for_primary || !only_lacks_facts)
         co_await announce(session.client, session.caching, found);
 }
@@ -235,15 +238,16 @@ look_up_in_memcached(session_state& session, std::vector<std::string> tables, st
     auto found = fetched.take();
     if (found.what != shared_results::lookup_result::kind::known) co_return found;
     session.client.catalog().note_shared_version(found.versions.front());
-    session.work().way.has_checked_memcached = true;
+    session.work().request.has_checked_memcached = true;
     session.effects.shared_cache.note_version(shared_version_in(found),
                                               session.transaction.status() == 'I');
     co_return found;
 }
 
-void suspend_results(const client& client, const routing::verdict& verdict, pending_writes& guard)
+void suspend_results(const client& client, const routing::statement_effects& effects,
+                     pending_writes& guard)
 {
-    for_each_written(client, verdict, [&](std::string_view database, std::string_view table) {
+    for_each_written(client, effects, [&](std::string_view database, std::string_view table) {
         guard.suspend(client.cluster().cache->tables.of(database, table));
     });
     guard.begin();

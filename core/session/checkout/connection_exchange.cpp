@@ -19,7 +19,7 @@ task<bool> repeat_transaction(session_state& session, server_link& link)
 {
     auto& record = session.record;
     bool can_continue = co_await replay_settings(session, link);
-    if (can_continue && lacks_primary_run(session.client, session.lease, link))
+    if (can_continue && lacks_primary_run(session.client, session.checkout, link))
         can_continue = co_await query_primary_run(session, link);
     if (can_continue && lacks_application_name(session.client, link) &&
         !co_await run_internal(session, link, application_name_sql(session.client)))
@@ -39,28 +39,28 @@ task<bool> repeat_transaction(session_state& session, server_link& link)
 
 task<server_link*> avoid_foreign_settings(session_state& session, server_link& link)
 {
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     auto& client = session.client;
     const int node = link.node();
     // A standby holds no state of a transaction except the portals that were opened there.
-    const bool is_replaceable = node != lease.main_node()
+    const bool is_replaceable = node != checkout.main_node()
                                     ? link.status == 'I' || !needs_portal_on(session.work(), node)
                                     : link.status == 'I' && session.transaction.status() == 'I' &&
                                           !must_keep_connection(session, link);
     if (is_replaceable) {
-        lease.log_foreign_settings();
-        drop_connection(client, lease, session.work(), link);
+        checkout.log_foreign_settings();
+        drop_connection(client, checkout, session.work(), link);
         co_return nullptr;
     }
     if (!has_run_only_settings(session, link)) {
         session.record.custom_names.add_all(link.custom_names);
         co_return &link;
     }
-    lease.log_foreign_settings();
+    checkout.log_foreign_settings();
     drop_at_checkout(session, link);
     session.transaction.change_connection();
-    const auto outcome = co_await lease.obtain(node, false, false);
-    auto* const other = lease.connection_to(node);
+    const auto outcome = co_await checkout.obtain(node, false, false);
+    auto* const other = checkout.connection_to(node);
     const bool is_open = outcome.what == opening::outcome::ready && other;
     if (is_open && co_await repeat_transaction(session, *other)) co_return other;
     if (other) drop_at_checkout(session, *other);

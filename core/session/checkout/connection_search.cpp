@@ -34,13 +34,13 @@ task<bool> wait_for_server(session_state& session, clock::time_point until, bool
 {
     std::function<bool()> stop_condition;
     if (is_read) stop_condition = [&session] { return fallback_standby(session) >= 0; };
-    co_return co_await session.lease.wait_for_primary(until, std::move(stop_condition));
+    co_return co_await session.checkout.wait_for_primary(until, std::move(stop_condition));
 }
 
 /// Gets an idle or new connection to `node`. If the primary does not give the session its role,
 /// waits briefly for an existing connection. If it rejects the password, also for a client that
 /// logs in with the new one.
-task<opening> obtain_connection(client& client, lease& lease, int node, bool must_be_unused,
+task<opening> obtain_connection(client& client, checkout& checkout, int node, bool must_be_unused,
                                 bool ignores_custom_settings)
 {
     constexpr std::chrono::seconds connection_wait{1};
@@ -69,7 +69,7 @@ task<opening> obtain_connection(client& client, lease& lease, int node, bool mus
         };
         if (pool->cannot_grow())
             co_await client.wait_until(may_try, {.poll_period = std::chrono::milliseconds{2}});
-        auto outcome = co_await lease.obtain(node, must_be_unused, ignores_custom_settings);
+        auto outcome = co_await checkout.obtain(node, must_be_unused, ignores_custom_settings);
         if (!outcome.has_stopped_growth || !may_wait()) co_return outcome;
         ignores_idle_until = clock::now() + std::exchange(backoff, 2 * backoff);
     }
@@ -78,14 +78,14 @@ task<opening> obtain_connection(client& client, lease& lease, int node, bool mus
 /// Closes the idle connections to standbys that have the defaults of the session's former pool.
 void leave_former_pool(session_state& session)
 {
-    auto& lease = session.lease;
-    for (std::size_t i = lease.links.size(); i-- > 0;) {
-        auto& link = *lease.links[i];
-        if (link.home() != session.client.pool && link.node() != lease.main_node() &&
+    auto& checkout = session.checkout;
+    for (std::size_t i = checkout.links.size(); i-- > 0;) {
+        auto& link = *checkout.links[i];
+        if (link.home() != session.client.pool && link.node() != checkout.main_node() &&
             link.status == 'I' && link.ledger.is_idle() &&
             !link.residue.has(residue::unknown_state) &&
             link.node() != session.pinning.state_node())
-            drop_connection(session.client, lease, session.work(), link);
+            drop_connection(session.client, checkout, session.work(), link);
     }
 }
 
@@ -108,22 +108,23 @@ protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outag
 
 /// Waits for a server and sets the node of `route`. Returns false if there is none; the client has
 /// then received an error.
-task<bool> find_server(session_state& session, unit_route& route, const connection_search& search)
+task<bool> find_server(session_state& session, request_route& route,
+                       const connection_search& search)
 {
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
     // Try to unpin the session first. A switchover would wait for its pinned connection, while the
     // session waits for the switchover.
-    if (session.lease.listener()) review_listener_pin(session);
+    if (session.checkout.listener()) review_listener_pin(session);
     if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
         session.client.refuse(with_outage(search.last_error, session.cluster().view->outage));
         co_return false;
     }
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
-    route.node = session.lease.main_node();
+    route.node = session.checkout.main_node();
     if (session.transaction.is_in_request()) session.transaction.move_request(route.node);
     // The server may have restarted during the wait. Find that out before the request is sent.
-    auto* const held = session.lease.main_connection();
+    auto* const held = session.checkout.main_connection();
     if (held && held->ledger.is_idle() && held->transport.is_readable())
         internal_messages{session.home(), *held}.sync().send();
     co_return true;
@@ -133,16 +134,16 @@ task<bool> begin_on_next_primary(session_state& session)
 {
     auto& client = session.client;
     const auto until = session.home().loop.now() + client.settings->failover_hold_timeout;
-    while (co_await session.lease.wait_for_primary(until)) {
+    while (co_await session.checkout.wait_for_primary(until)) {
         auto* const link = co_await move_to_next_primary(session);
         if (!link) co_return false;
         if (co_await resume_displaced(session, *link)) co_return true;
         // This worker's cluster state may still show the lost server as the primary.
         const int node = link->node();
         const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
-        drop_connection(client, session.lease, session.work(), *link);
+        drop_connection(client, session.checkout, session.work(), *link);
         if (!is_lost || session.home().loop.now() >= until) break;
-        (void)co_await is_gone(client, session.lease, node);
+        (void)co_await is_gone(client, session.checkout, node);
     }
     client.refuse(rolled_back_error(session.work().reads.lost_node));
     lose_transaction(session);
@@ -151,7 +152,8 @@ task<bool> begin_on_next_primary(session_state& session)
 
 /// The transaction lost its connection before this request was sent. Moves it to the next primary,
 /// or else fails it. Returns false if the client is gone or has received an error.
-task<bool> handle_lost_primary(session_state& session, unit_route& route, connection_search& search)
+task<bool> handle_lost_primary(session_state& session, request_route& route,
+                               connection_search& search)
 {
     const bool is_unsent =
         !session.transaction.is_in_request() || session.work().retry_buffer.is_retrying();
@@ -159,7 +161,7 @@ task<bool> handle_lost_primary(session_state& session, unit_route& route, connec
     const bool may_move = is_unstarted || (is_unsent && may_move_transaction(session));
     if (!may_move || session.home().loop.now() >= search.until)
         co_return reroute(session, route, {});
-    (void)co_await is_gone(session.client, session.lease,
+    (void)co_await is_gone(session.client, session.checkout,
                            route.node);  // lets the health check detect the failure
     bool is_moved = false;
     if (is_unstarted) {
@@ -168,21 +170,21 @@ task<bool> handle_lost_primary(session_state& session, unit_route& route, connec
         displace_transaction(session, route.node);
         is_moved = co_await move_transaction(session);
     }
-    route.node = session.lease.main_node();
+    route.node = session.checkout.main_node();
     co_return is_moved;
 }
 
 }  // namespace
 
-bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome)
+bool has_taken_pool_slot(client& client, checkout::pool_slot_outcome outcome)
 {
-    if (outcome == lease::pool_slot_outcome::taken) return true;
+    if (outcome == checkout::pool_slot_outcome::taken) return true;
     const auto& settings = *client.settings;
     client.refuse(
         {.sqlstate = "53300",
          .message = "sorry, too many clients already",
          .detail =
-             outcome == lease::pool_slot_outcome::refused
+             outcome == checkout::pool_slot_outcome::refused
                  ? fmt::format(
                        "The queue for server connections is full with {} (query_wait_queue_max).",
                        counted(settings.query_wait_queue_max, "client"))
@@ -191,13 +193,13 @@ bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome)
     return false;
 }
 
-task<server_link*> prepare_connection(session_state& session, unit_route& route,
-                                      const unit* request)
+task<server_link*> prepare_connection(session_state& session, request_route& route,
+                                      const request_framing* request)
 {
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     auto& client = session.client;
-    session.work().way.plain_read = nullptr;  // node states may change during the waits
-    if (!lease.has_pool_slot_for(route.node) &&
+    session.work().request.plain_read = nullptr;  // node states may change during the waits
+    if (!checkout.has_pool_slot_for(route.node) &&
         !has_taken_pool_slot(client, co_await take_slot(session, route)))
         co_return nullptr;
     // The connection that came with the pool slot is usually ready.
@@ -212,13 +214,13 @@ task<server_link*> prepare_connection(session_state& session, unit_route& route,
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
         if (ends_for_new_primary(session, route.node)) co_return nullptr;
-        if (!lease.has_pool_slot_for(route.node)) {
+        if (!checkout.has_pool_slot_for(route.node)) {
             if (!has_taken_pool_slot(client, co_await take_slot(session, route))) co_return nullptr;
             continue;
         }
-        auto* link = lease.connection_to(route.node);
+        auto* link = checkout.connection_to(route.node);
         const bool has_transaction =
-            session.transaction.status() != 'I' && route.node == lease.main_node();
+            session.transaction.status() != 'I' && route.node == checkout.main_node();
         if (!link && has_transaction) {
             if (!co_await handle_lost_primary(session, route, search)) co_return nullptr;
             continue;
@@ -228,10 +230,10 @@ task<server_link*> prepare_connection(session_state& session, unit_route& route,
         const bool is_final = must_reclaim_channels(session, route.node);
         if (!link) {
             const auto outcome = co_await obtain_connection(
-                client, lease, route.node, search.must_be_unused,
+                client, checkout, route.node, search.must_be_unused,
                 !is_final && (only_defines ||
                               cannot_see_custom_settings(session.transaction, session.work())));
-            link = lease.connection_to(route.node);
+            link = checkout.connection_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty())
                     search.last_error = outcome.error;
@@ -258,7 +260,7 @@ task<server_link*> prepare_connection(session_state& session, unit_route& route,
             !must_check_result_type(session, *request, *link))
             co_return link;
         const bool is_unstarted =
-            is_unstarted_transaction(session.record, session.transaction, lease);
+            is_unstarted_transaction(session.record, session.transaction, checkout);
         const auto state = co_await replay_state(session, *link);
         if (state == connection_readiness::lost && has_transaction &&
             !has_unmovable_state(session)) {
@@ -268,7 +270,7 @@ task<server_link*> prepare_connection(session_state& session, unit_route& route,
         }
         if (link->residue.has(residue::late_cancel) && is_exchangeable(session, *link) &&
             !client.is_over()) {
-            drop_connection(client, lease, session.work(), *link);
+            drop_connection(client, checkout, session.work(), *link);
             continue;
         }
         if (state == connection_readiness::ready && must_reclaim_channels(session, route.node)) {
@@ -289,14 +291,14 @@ task<server_link*> prepare_connection(session_state& session, unit_route& route,
     co_return nullptr;
 }
 
-task<server_link*> check_out_connection(session_state& session, unit_route& route,
-                                        const unit* request)
+task<server_link*> check_out_connection(session_state& session, request_route& route,
+                                        const request_framing* request)
 {
     for (;;) {
         auto* link = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
         if (!link) link = co_await prepare_connection(session, route, request);
         if (!link || session.client.is_over() ||
-            !is_route_outdated(session.client, session.transaction, session.lease, route, *link))
+            !is_route_outdated(session.client, session.transaction, session.checkout, route, *link))
             co_return link;
         route.node = -1;
     }
@@ -316,8 +318,8 @@ task<server_link*> move_to_next_primary(session_state& session)
     }
     auto& reads = session.work().reads;
     if (!reads.may_continue_in(session.cluster().view->loss_count)) {
-        auto error =
-            rolled_back_error(reads.lost_node >= 0 ? reads.lost_node : session.work().now.node());
+        auto error = rolled_back_error(reads.lost_node >= 0 ? reads.lost_node
+                                                            : session.work().progress.node());
         error.detail += " It may have read commits that the new primary lacks.";
         session.client.refuse(error);
         lose_transaction(session);

@@ -9,16 +9,16 @@ namespace pgtorii::core {
 
 /// Checks the result of a wait for a pool slot. Returns false if the session has no pool slot; the
 /// client has then received an error or is gone.
-bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome);
+bool has_taken_pool_slot(client& client, checkout::pool_slot_outcome outcome);
 /// Prepares a connection for `route`, and falls back from an unavailable standby to the primary.
 /// Returns null if the client has received an error or is gone. If `request` is given, the
 /// connection may still need a reset that can be sent with it.
-runtime::task<server_link*> prepare_connection(session_state& session, unit_route& route,
-                                               const unit* request = nullptr);
+runtime::task<server_link*> prepare_connection(session_state& session, request_route& route,
+                                               const request_framing* request = nullptr);
 /// Prepares a connection for `route`, and starts over if the primary changes meanwhile. Returns
 /// null if the client has received an error or is gone.
-runtime::task<server_link*> check_out_connection(session_state& session, unit_route& route,
-                                                 const unit* request = nullptr);
+runtime::task<server_link*> check_out_connection(session_state& session, request_route& route,
+                                                 const request_framing* request = nullptr);
 
 /// Checks out the next primary for a transaction of which no server has run anything, as a retry of
 /// BEGIN would. Returns null if the client is gone or has received an error, which fails the

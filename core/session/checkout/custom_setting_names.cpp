@@ -1,6 +1,6 @@
 #include "core/session/checkout/custom_setting_names.hpp"
 
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/checkout/role_binding.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
@@ -27,20 +27,20 @@ bool contains_begin(const routing::query_facts_ptr& facts)
 
 /// Returns true if the request runs in a transaction block. Statements before a BEGIN in the same
 /// request belong to that block.
-bool is_in_transaction(const transaction& transaction, const unit_at_work& work)
+bool is_in_transaction(const transaction& transaction, const session_work& work)
 {
-    return transaction.status() != 'I' || contains_begin(work.facts) ||
-           std::ranges::any_of(work.items, [](const request_message& item) {
+    return transaction.status() != 'I' || contains_begin(work.request.facts) ||
+           std::ranges::any_of(work.request.items, [](const request_message& item) {
                return item.statement && contains_begin(item.statement->facts);
            });
 }
 
 /// Returns true if the request leaves a portal open, which cannot be moved to another connection.
 /// An unnamed portal that has run to completion does not count.
-bool leaves_portal(const unit_at_work& work)
+bool leaves_portal(const session_work& work)
 {
     bool is_open = false;
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         if (item.type == 'B') {
             if (item.name_bytes > 0) return true;
             is_open = true;
@@ -52,9 +52,9 @@ bool leaves_portal(const unit_at_work& work)
 }
 
 /// Returns true if the request uses a portal that an earlier request has opened.
-bool uses_earlier_portal(const unit_at_work& work)
+bool uses_earlier_portal(const session_work& work)
 {
-    const auto& items = work.items;
+    const auto& items = work.request.items;
     const auto first = std::ranges::find_if(
         items, [](const request_message& item) { return item.names_portal && item.type != 'C'; });
     return first != items.end() && first->type != 'B' && first->statement;
@@ -100,8 +100,8 @@ bool would_pin_to_foreign_settings(const session_state& session, const server_li
                 std::ranges::any_of(text->statements, &routing::statement_facts::calls_set_config);
         for (const auto& each : text->statements) names.add(each, identity);
     };
-    if (work.items.empty()) add(work.facts);
-    for (const auto& item : work.items) {
+    if (work.request.items.empty()) add(work.request.facts);
+    for (const auto& item : work.request.items) {
         if (item.statement && item.type == 'P') add_snapshot(item.statement->facts);
         if (!item.statement || (item.type != 'B' && item.type != 'E')) continue;
         add(item.bound_statement()->facts);
@@ -146,19 +146,19 @@ task<> confirm_names_on(session_state& session, server_link& link)
 
 }  // namespace
 
-bool cannot_see_custom_settings(const transaction& transaction, const unit_at_work& work)
+bool cannot_see_custom_settings(const transaction& transaction, const session_work& work)
 {
     const bool has_begun = is_in_transaction(transaction, work);
     // While a catalog lookup is missing (`work.question`), set_config() pins the transaction to its
     // connection.
-    if (has_begun && (work.question || leaves_portal(work))) return false;
+    if (has_begun && (work.request.question || leaves_portal(work))) return false;
     const auto cannot_observe = [has_begun](const routing::query_facts_ptr& facts) {
         return facts && ignores_custom_names(*facts, has_begun);
     };
-    if (work.items.empty()) return cannot_observe(work.facts);
+    if (work.request.items.empty()) return cannot_observe(work.request.facts);
     // The unknown rest of the request goes to the same connection.
-    if (!work.way.has_end) return false;
-    return std::ranges::all_of(work.items, [&](const request_message& item) {
+    if (!work.request.has_end) return false;
+    return std::ranges::all_of(work.request.items, [&](const request_message& item) {
         const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
         if (item.statement && item.statement->facts && only_prepares) return true;
         if (item.statement && item.statement->facts &&
@@ -174,14 +174,14 @@ bool cannot_see_custom_settings(const transaction& transaction, const unit_at_wo
 bool has_run_only_settings(const session_state& session, const server_link& link)
 {
     const auto& record = session.record;
-    return session.transaction.status() != 'I' && link.node() == session.lease.main_node() &&
+    return session.transaction.status() != 'I' && link.node() == session.checkout.main_node() &&
            link.node() == session.cluster().view->primary && !must_keep_connection(session, link) &&
            record.settings.is_certain() && !session.transaction.may_have_written() &&
            !uses_earlier_portal(session.work()) && !record.settings.has_savepoint() &&
            !record.tracker.modes().has_snapshot;
 }
 
-bool needs_portal_on(const unit_at_work& work, int node)
+bool needs_portal_on(const session_work& work, int node)
 {
     return work.portals.has_named_on(node) || uses_earlier_portal(work);
 }
@@ -189,14 +189,15 @@ bool needs_portal_on(const unit_at_work& work, int node)
 bool only_defines_custom_settings(session_state& session)
 {
     const auto& work = session.work();
-    if (!work.facts || work.facts->is_multi()) return false;
-    const auto& facts = work.facts->first();
+    if (!work.request.facts || work.request.facts->is_multi()) return false;
+    const auto& facts = work.request.facts->first();
     if (!facts.only_calls_set_config || facts.keeps_custom_setting ||
         (facts.relations.empty() && !facts.calls_unknown_function) ||
         routing::reads_settings(facts))
         return false;
-    if (!work.items.empty() && (!work.way.is_single_statement || leaves_portal(work))) return false;
-    const auto* const known = applicable_facts_of(session, work.facts);
+    if (!work.request.items.empty() && (!work.request.is_single_statement || leaves_portal(work)))
+        return false;
+    const auto* const known = applicable_facts_of(session, work.request.facts);
     return known && !known->has_unresolved_name && known->missing_relations.empty() &&
            !known->code_may_read_setting;
 }
@@ -204,7 +205,7 @@ bool only_defines_custom_settings(session_state& session)
 bool exposes_foreign_settings(const session_state& session, const server_link& link,
                               bool only_defines)
 {
-    if (session.lease.is_exclusive || link.ledger.awaits_sync() ||
+    if (session.checkout.is_exclusive || link.ledger.awaits_sync() ||
         session.client.settings->allow_empty_custom_settings ||
         link.custom_names.is_subset_of(session.record.custom_names)) {
         return false;
@@ -236,15 +237,16 @@ task<custom_settings::known_ptr> query_custom_settings(session_state& session, s
 
 bool may_have_unlisted_settings(const custom_settings::known& names, const server_link& link)
 {
-    return (names.are_too_many && !routing::is_unlikely(link.residue.doubt())) ||
-           (names.has_computed_name && link.residue.doubt() >= routing::doubt::unseen_function);
+    return (names.are_too_many && !routing::is_unlikely(link.residue.uncertainty())) ||
+           (names.has_computed_name &&
+            link.residue.uncertainty() >= routing::uncertainty::unseen_function);
 }
 
 task<bool> confirm_names(session_state& session)
 {
     session.effects.confirm_names();
-    for (std::size_t i = 0; i < session.lease.links.size(); ++i)
-        co_await confirm_names_on(session, *session.lease.links[i]);
+    for (std::size_t i = 0; i < session.checkout.links.size(); ++i)
+        co_await confirm_names_on(session, *session.checkout.links[i]);
     co_await bind_roles(session);
     co_return true;
 }
@@ -274,8 +276,8 @@ void expect_computed_names(session_state& session)
         if (const auto* const known = facts_of(session, text); known && known->computes_local_name)
             session.record.custom_names.add_computed_locally();
     };
-    if (session.work().items.empty()) expect(session.work().facts);
-    for (const auto& item : session.work().items) {
+    if (session.work().request.items.empty()) expect(session.work().request.facts);
+    for (const auto& item : session.work().request.items) {
         if (item.statement) expect(item.statement->facts);
     }
 }

@@ -9,7 +9,7 @@ namespace pgtorii::core {
 // all names that it has defined, and no others.
 
 /// Returns true if the current request cannot observe which custom settings a server has defined.
-bool cannot_see_custom_settings(const transaction& transaction, const unit_at_work& work);
+bool cannot_see_custom_settings(const transaction& transaction, const session_work& work);
 /// Returns true if the current request only sets local settings, from tables or functions that the
 /// catalog shows to read no setting.
 bool only_defines_custom_settings(session_state& session);
@@ -23,7 +23,7 @@ bool exposes_foreign_settings(const session_state& session, const server_link& l
 bool has_run_only_settings(const session_state& session, const server_link& link);
 /// Returns true if the client may use a portal on a standby that has run only settings. The unnamed
 /// portal of such a statement has run to its end.
-bool needs_portal_on(const unit_at_work& work, int node);
+bool needs_portal_on(const session_work& work, int node);
 
 /// Defines the session's custom settings on a connection that is outside a transaction. Errors are
 /// ignored: a server that rejects a name (an extension has reserved the prefix) would reject it

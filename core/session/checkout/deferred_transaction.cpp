@@ -20,18 +20,18 @@ bool has_sent_begin(const server_link& primary)
 }
 
 bool is_unstarted_transaction(const session_record& record, const transaction& transaction,
-                              const lease& lease)
+                              const checkout& checkout)
 {
     return transaction.is_deferred() && !transaction.has_read_elsewhere() &&
            !record.settings.has_uncommitted() &&
-           std::ranges::none_of(lease.links, [&transaction](const auto& link) {
+           std::ranges::none_of(checkout.links, [&transaction](const auto& link) {
                return link->node() == transaction.node()
                           ? has_sent_begin(*link)
                           : link->residue.has(residue::read_transaction);
            });
 }
 
-bool has_deferral_expired(client& client, const transaction& transaction, unit_at_work& work)
+bool has_deferral_expired(client& client, const transaction& transaction, session_work& work)
 {
     if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
     const bool is_for_standby =
@@ -45,9 +45,9 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
 void begin_during_read(session_state& session)
 {
     if (!has_deferral_expired(session.client, session.transaction, session.work())) return;
-    auto* const primary = session.lease.main_connection();
+    auto* const primary = session.checkout.main_connection();
     if (!primary || has_sent_begin(*primary) || !may_begin_on(session.cluster(), *primary) ||
-        lacks_settings(session.record, session.lease, *primary))
+        lacks_settings(session.record, session.checkout, *primary))
         return;
     primary->transaction_settings = 0;
     send_internal_query(session.home(), *primary,
@@ -57,9 +57,9 @@ void begin_during_read(session_state& session)
 task<bool> begin_between_requests(session_state& session)
 {
     const int node = session.transaction.node();
-    auto* const link = session.lease.main_connection();
+    auto* const link = session.checkout.main_connection();
     bool can_begin = link != nullptr;
-    if (can_begin && lacks_settings(session.record, session.lease, *link))
+    if (can_begin && lacks_settings(session.record, session.checkout, *link))
         can_begin = co_await replay_settings(session, *link);
     if (can_begin && co_await replay_transaction(session, *link)) co_return true;
     if (link)

@@ -1,6 +1,6 @@
 #include "core/session/checkout/implicit_state.hpp"
 
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "routing/catalog/queries.hpp"
 
@@ -11,11 +11,11 @@ namespace pgtorii::core {
 runtime::task<> rule_out_implicit_state(session_state& session, server_link& link)
 {
     auto& client = session.client;
-    const auto& lease = session.lease;
-    if (lease.shares_connections() || lease.links.size() > 1 ||
+    const auto& checkout = session.checkout;
+    if (checkout.shares_connections() || checkout.links.size() > 1 ||
         client.settings->pin_unknown_functions == config::unknown_function_policy::trust ||
         client.catalog().has_no_implicit_state_since(session.pinning.last_request_at()) ||
-        needs_effect_analysis(client, lease))
+        needs_effect_analysis(client, checkout))
         co_return;
     const auto began = clock::now();
     const auto code = co_await run_internal(session, link, routing::queries::implicit_state,

@@ -1,10 +1,10 @@
 #include "core/session/checkout/inline_reset.hpp"
 
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "protocol/writer.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include <algorithm>
 #include <initializer_list>
@@ -51,16 +51,16 @@ bool may_notice_reset_statements(const session_record& record,
 /// an error then undoes it, and nothing must read the session's state from the server afterwards.
 bool may_reset_in_transaction(session_state& session, const server_link& link)
 {
-    using routing::verdict;
-    const auto& facts = session.work().facts;
+    using routing::statement_effects;
+    const auto& facts = session.work().request.facts;
     if (link.may_have_odd_settings || session.transaction.status() != 'I' || !facts ||
         facts->is_multi() || session.effects.facts_may_be_stale())
         return false;
     const auto& statement = facts->first();
     return (statement.kind == routing::statement_kind::select || routing::writes_rows(statement)) &&
            !may_notice_reset_statements(session.record, statement) &&
-           !possible_effects(session, facts, link.node() == session.lease.main_node())
-                .leaves(~unsigned{verdict::sequence_values});
+           !possible_effects(session, facts, link.node() == session.checkout.main_node())
+                .leaves(~unsigned{statement_effects::sequence_values});
 }
 
 /// Returns true for one statement before which pgtorii sends no Sync of its own.
@@ -83,14 +83,16 @@ bool keeps_application_name(const client& client, const server_link& link)
 
 }  // namespace
 
-bool may_reset_inline(session_state& session, const unit& request, const server_link& link)
+bool may_reset_inline(session_state& session, const request_framing& framing,
+                      const server_link& link)
 {
     if (link.settings_version != server_link::unknown_version) return false;
     const auto& work = session.work();
-    const bool is_single = request.type == unit::kind::query ? is_plain_query(*work.facts)
-                                                             : work.way.is_single_statement;
+    const bool is_single = framing.type == request_framing::kind::query
+                               ? is_plain_query(*work.request.facts)
+                               : work.request.is_single_statement;
     auto& settings = session.record.settings;
-    return is_single && request.is_whole && link.status == 'I' &&
+    return is_single && framing.is_whole && link.status == 'I' &&
            !session.transaction.is_in_request() && !link.residue.has(residue::foreign_plans) &&
            settings.is_certain() && !settings.has_uncommitted() &&
            session_settings::are_equal(settings.link_settings(), {}) &&
@@ -109,8 +111,8 @@ void queue_reset(session_state& session, server_link& link)
     out.queue();
     link.settings = nullptr;
     link.settings_version = session.record.settings.version();
-    session.work().now.has_sent_reset = true;
-    session.work().now.is_reset_undoable = is_in_transaction;
+    session.work().progress.has_sent_reset = true;
+    session.work().progress.is_reset_undoable = is_in_transaction;
 }
 
 }  // namespace pgtorii::core

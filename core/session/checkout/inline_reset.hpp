@@ -9,7 +9,8 @@ namespace pgtorii::core {
 
 /// Returns true if the connection lacks nothing of the session's settings but a reset, and that may
 /// be sent with this request.
-bool may_reset_inline(session_state& session, const unit& request, const server_link& link);
+bool may_reset_inline(session_state& session, const request_framing& framing,
+                      const server_link& link);
 
 /// Queues the reset. It has no Sync, so after an error the server skips the request, and the
 /// connection counts as lost. Nothing but the request may follow until the replies have come.

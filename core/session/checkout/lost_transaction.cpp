@@ -27,28 +27,30 @@ constexpr std::string_view failing_statement =
 
 /// Returns true if the request commits and has further statements. It must then fail as a whole,
 /// because an error cannot be inserted between the server's replies.
-bool continues_after_commit(const unit_at_work& work)
+bool continues_after_commit(const session_work& work)
 {
-    if (work.items.empty()) {
-        const auto& facts = work.facts;
+    if (work.request.items.empty()) {
+        const auto& facts = work.request.facts;
         return facts && facts->is_multi() && std::ranges::any_of(facts->statements, commits);
     }
-    const auto end = std::ranges::find_if(work.items, [](const request_message& each) {
+    const auto end = std::ranges::find_if(work.request.items, [](const request_message& each) {
         return each.type == 'E' && each.statement && each.statement->facts &&
                commits(each.statement->facts->first());
     });
-    return end != work.items.end() && std::any_of(end + 1, work.items.end(), [](auto& each) {
-               return each.type != 'S' && each.type != 'H';
-           });
+    return end != work.request.items.end() &&
+           std::any_of(end + 1, work.request.items.end(),
+                       [](auto& each) { return each.type != 'S' && each.type != 'H'; });
 }
 
 /// Returns the statement that a server would meet first, or null.
-const routing::statement_facts* first_statement_of(const unit_at_work& work, const unit& request)
+const routing::statement_facts* first_statement_of(const session_work& work,
+                                                   const request_framing& framing)
 {
-    if (request.type == unit::kind::query) return &work.facts->first();
+    if (framing.type == request_framing::kind::query) return &work.request.facts->first();
     const auto first = std::ranges::find_if(
-        work.items, [](const request_message& item) { return item.type != 'C'; });
-    const bool is_known = first != work.items.end() && first->statement && first->statement->facts;
+        work.request.items, [](const request_message& item) { return item.type != 'C'; });
+    const bool is_known =
+        first != work.request.items.end() && first->statement && first->statement->facts;
     return is_known ? &first->statement->facts->first() : nullptr;
 }
 
@@ -62,11 +64,11 @@ bool is_ignored_after_failure(const routing::statement_facts& statement)
 
 /// Answers the Close messages that a request begins with, and leaves the rest as the request.
 /// pgjdbc puts them in front of its ROLLBACK, which must not need a connection.
-void answer_leading_closes(session_state& session, unit& request)
+void answer_leading_closes(session_state& session, request_framing& framing)
 {
     auto& client = session.client;
     std::size_t bytes = 0;
-    for (const auto& item : session.work().items) {
+    for (const auto& item : session.work().request.items) {
         if (item.type != 'C' || item.is_broken) break;
         close_locally(session, item);
         bytes += item.total;
@@ -75,34 +77,35 @@ void answer_leading_closes(session_state& session, unit& request)
     client.log_received(client.input.bytes().first(bytes));
     client.send_replies();
     client.input.consume(bytes);
-    request.bytes -= bytes;
-    if (request.bytes > 0) (void)analyze_and_route(session, request);
+    framing.bytes -= bytes;
+    if (framing.bytes > 0) (void)analyze_and_route(session, framing);
 }
 
 /// Answers a request that ends a lost transaction, or can only get an error. Returns false for
 /// other requests.
-bool answer_without_server(session_state& session, const unit& request)
+bool answer_without_server(session_state& session, const request_framing& framing)
 {
     auto& client = session.client;
     auto& transaction = session.transaction;
     auto& work = session.work();
 
-    const auto statement = sole_statement_of(client.unread(), work, request);
+    const auto statement = sole_statement_of(client.unread(), work, framing);
     const auto* const end =
         statement && !statement->has_parameters ? transaction_end_of_request(work) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
-    const auto* const first = first_statement_of(work, request);
+    const auto* const first = first_statement_of(work, framing);
     const bool reports_refusal = client.has_refusal() && !(first && ends_transaction(*first));
     // A COMMIT must get an error, or the client could assume that it has succeeded.
     const bool must_report =
         transaction.has_unreported_loss() &&
         (reports_refusal || (end && !is_rollback) || continues_after_commit(work));
-    const bool is_ignored =
-        transaction.status() == 'E' && first && is_ignored_after_failure(*first) &&
-        (work.items.empty() || work.items.front().type == 'P' || work.items.front().type == 'B');
+    const bool is_ignored = transaction.status() == 'E' && first &&
+                            is_ignored_after_failure(*first) &&
+                            (work.request.items.empty() || work.request.items.front().type == 'P' ||
+                             work.request.items.front().type == 'B');
     if (!end && !must_report && !is_ignored) return false;
 
-    client.log_received(client.input.bytes().first(request.bytes));
+    client.log_received(client.input.bytes().first(framing.bytes));
     const auto lost = transaction.take_unreported_loss();
     const auto error = lost ? take_loss_error(client, *lost) : failed_transaction_error();
     if (is_ignored || must_report)
@@ -111,40 +114,40 @@ bool answer_without_server(session_state& session, const unit& request)
         add_completion(session.home(), session.record, work, "ROLLBACK");
     if (end) transaction.end_lost();
     client.send_replies();
-    skip_request(session, request);
+    skip_request(session, framing);
     return true;
 }
 
 }  // namespace
 
-bool refuse_work_after_commit(session_state& session, unit& request)
+bool refuse_work_after_commit(session_state& session, request_framing& framing)
 {
     auto& client = session.client;
-    if (request.type != unit::kind::query) return false;
-    (void)analyze_and_route(session, request);
+    if (framing.type != request_framing::kind::query) return false;
+    (void)analyze_and_route(session, framing);
     if (!continues_after_commit(session.work())) return false;
     const auto lost = session.transaction.take_unreported_loss();
     if (!lost) return false;
-    client.log_received(client.input.bytes().first(request.bytes));
+    client.log_received(client.input.bytes().first(framing.bytes));
     client.send_error(take_loss_error(client, *lost));
-    skip_request(session, request);
+    skip_request(session, framing);
     return true;
 }
 
-task<bool> replace_lost_transaction(session_state& session, unit& request)
+task<bool> replace_lost_transaction(session_state& session, request_framing& framing)
 {
     auto& client = session.client;
     auto& transaction = session.transaction;
     const bool needs_no_server =
-        analyze_and_route(session, request).choice.target == routing::target::local;
-    if (needs_no_server && request.type == unit::kind::extended &&
+        analyze_and_route(session, framing).choice.target == routing::target::local;
+    if (needs_no_server && framing.type == request_framing::kind::extended &&
         (client.has_refusal() || session.stream.has_inserted_sync()))
         co_return true;
-    if (request.type == unit::kind::extended && request.is_whole && request.bytes > 0) {
-        answer_leading_closes(session, request);
-        if (request.bytes == 0) co_return false;
+    if (framing.type == request_framing::kind::extended && framing.is_whole && framing.bytes > 0) {
+        answer_leading_closes(session, framing);
+        if (framing.bytes == 0) co_return false;
     }
-    if (answer_without_server(session, request)) co_return false;
+    if (answer_without_server(session, framing)) co_return false;
     const auto unreported = transaction.begin_replacement();
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
     auto* const link = co_await check_out_connection(session, route);
@@ -163,25 +166,25 @@ task<bool> replace_lost_transaction(session_state& session, unit& request)
     }
     transaction.end_replacement({}, {});
     if (link) {
-        drop_connection(client, session.lease, session.work(), *link);
+        drop_connection(client, session.checkout, session.work(), *link);
         client.send_error(rolled_back_error(route.node));
     }
     client.send_refusal();
-    skip_request(session, request);
+    skip_request(session, framing);
     co_return false;
 }
 
-task<bool> move_before_request(session_state& session, unit& request)
+task<bool> move_before_request(session_state& session, request_framing& framing)
 {
-    (void)analyze_and_route(session, request);
-    const auto* const end = request.is_whole ? transaction_end_of_request(session.work()) : nullptr;
+    (void)analyze_and_route(session, framing);
+    const auto* const end = framing.is_whole ? transaction_end_of_request(session.work()) : nullptr;
     if (end && end->kind == routing::statement_kind::rollback) {
         lose_transaction(session, session.work().reads.lost_node);
         co_return true;
     }
     if (co_await move_transaction(session)) co_return true;
     session.client.send_refusal();
-    if (!session.client.is_over()) skip_request(session, request);
+    if (!session.client.is_over()) skip_request(session, framing);
     co_return false;
 }
 

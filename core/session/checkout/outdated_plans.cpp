@@ -23,16 +23,16 @@ bool has_replayed_ddl(const client& client, server_link& link, clock::time_point
 
 }  // namespace
 
-bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,
+bool must_discard_plans(const client& client, const checkout& checkout, const session_work& work,
                         server_link& link)
 {
     const auto hidden_at = client.catalog().name_hidden_at();
-    const bool is_standby = link.node() != lease.main_node();
+    const bool is_standby = link.node() != checkout.main_node();
     if (link.plan_age.is_current(hidden_at, is_standby)) [[likely]]
         return false;
     // DISCARD takes a snapshot, so it must not precede SET TRANSACTION or LOCK.
-    const bool is_allowed = link.status == 'I' || (link.status == 'T' && work.facts &&
-                                                   routing::needs_catalog(*work.facts));
+    const bool is_allowed = link.status == 'I' || (link.status == 'T' && work.request.facts &&
+                                                   routing::needs_catalog(*work.request.facts));
     return is_allowed && (link.plan_age.is_discard_due(hidden_at, clock::now()) ||
                           has_replayed_ddl(client, link, hidden_at));
 }
@@ -41,7 +41,7 @@ runtime::task<bool> discard_outdated_plans(session_state& session, server_link& 
 {
     const auto now = clock::now();
     const bool has_ddl =
-        link.node() == session.lease.main_node() ||
+        link.node() == session.checkout.main_node() ||
         has_replayed_ddl(session.client, link, session.client.catalog().name_hidden_at());
     internal_messages{session.home(), link}.run("DISCARD PLANS").sync().send();
     if (!co_await finish_internal(session, link)) co_return false;

@@ -12,7 +12,7 @@ namespace {
 
 /// Returns true if pg_backend_pid() is to return the session ID. Otherwise registers the server's
 /// ID for the session, if no other session shares the connection.
-bool choose_own_id(const client& client, const lease& lease, const server_link& link,
+bool choose_own_id(const client& client, const checkout& checkout, const server_link& link,
                    const routing::process_id_uses& uses)
 {
     const auto source = client.settings->backend_pid_source;
@@ -22,7 +22,7 @@ bool choose_own_id(const client& client, const lease& lease, const server_link& 
     if (!client.settings->peer_hosts.empty() && link.node() != client.cluster().view->primary &&
         uses.has_only_calls)
         return true;
-    const bool names_session = !lease.shares_connections() &&
+    const bool names_session = !checkout.shares_connections() &&
                                client.home.services.cancels.add_alias(link.backend_pid, client.pid);
     return !names_session && uses.has_only_calls;
 }
@@ -32,7 +32,7 @@ rewrite_options rewrite_options_for(session_state& session, const server_link& l
 {
     return {.own_id = session.client.pid,
             .node = link.node(),
-            .replaces_own_id = choose_own_id(session.client, session.lease, link, uses),
+            .replaces_own_id = choose_own_id(session.client, session.checkout, link, uses),
             .has_successor = has_successor};
 }
 
@@ -53,16 +53,16 @@ std::optional<std::string> rewrite_query(session_state& session, const server_li
     auto& state = work.use_process_ids();
     state.query_signals.clear();
     // An earlier statement could hide a later one, with its privilege check, from the server.
-    if (work.facts->is_multi() && !routing::has_unambiguous_tokens(sql)) {
+    if (work.request.facts->is_multi() && !routing::has_unambiguous_tokens(sql)) {
         state.lookups.clear();
         return std::nullopt;
     }
-    const auto& statements = work.facts->statements;
+    const auto& statements = work.request.facts->statements;
     std::string result;
     std::size_t copied = 0;
     for (std::size_t i = 0; i < statements.size(); ++i) {
         const auto& each = statements[i];
-        const auto text = text_with_process_ids(session.record, *work.facts, each, sql);
+        const auto text = text_with_process_ids(session.record, *work.request.facts, each, sql);
         if (text.empty()) continue;
         const auto uses = routing::find_process_ids(text);
         process_arguments arguments;
@@ -78,7 +78,7 @@ std::optional<std::string> rewrite_query(session_state& session, const server_li
     state.lookups.clear();
     if (result.empty()) return std::nullopt;
     if (!state.query_signals.empty()) {
-        work.now.has_effects = true;
+        work.progress.has_effects = true;
         work.effects_text = sql;
     }
     return result.append(sql.substr(copied));
@@ -95,7 +95,8 @@ std::optional<prepared_statement> rewrite_for_bind(session_state& session, const
     const auto uses = routing::find_process_ids(text);
     auto rewritten = rewrite_process_ids(
         text, uses, bound->second.arguments,
-        rewrite_options_for(session, link, uses, !is_last_statement(session.work().items, item)));
+        rewrite_options_for(session, link, uses,
+                            !is_last_statement(session.work().request.items, item)));
     if (rewritten.sql == text) return std::nullopt;
     bound->second.signals = std::move(rewritten.signals);
     auto replacement = *item.statement;
@@ -105,7 +106,7 @@ std::optional<prepared_statement> rewrite_for_bind(session_state& session, const
     return replacement;
 }
 
-void send_signal_checks(session_home& home, const unit_at_work& work, server_link& link,
+void send_signal_checks(session_home& home, const session_work& work, server_link& link,
                         const request_message& item)
 {
     if (!work.process_ids) return;

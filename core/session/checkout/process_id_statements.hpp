@@ -18,7 +18,7 @@ std::optional<prepared_statement> rewrite_for_bind(session_state& session, const
                                                    const request_message& item);
 /// Sends the privilege checks before an Execute. The portal's own success proves nothing, because
 /// SQL may have replaced it by a cursor of the same name.
-void send_signal_checks(session_home& home, const unit_at_work& work, server_link& link,
+void send_signal_checks(session_home& home, const session_work& work, server_link& link,
                         const request_message& item);
 
 }  // namespace pgtorii::core

@@ -47,11 +47,11 @@ int choose_destination(session_state& session, int assigned)
     auto& cluster = session.cluster();
     const auto& client = session.client;
     const auto& view = *cluster.view;
-    const int from = session.lease.balanced_node;
+    const int from = session.checkout.balanced_node;
     const bool has_positions =
         client.settings->backend_clustering_mode == config::clustering_mode::streaming_replication;
     const auto excluded = routing::nodes_where(view, [&](const ha::node_view& node) {
-        if (!can_serve_reads(cluster, session.lease, node.id) || node.is_closed) return true;
+        if (!can_serve_reads(cluster, session.checkout, node.id) || node.is_closed) return true;
         if (node.id == from || node.id == view.primary) return false;
         return !has_positions || client.rules()->is_late(node) ||
                (!is_reader_endpoint(view, node.id) && is_far_behind(cluster, node.id, from));
@@ -90,12 +90,12 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
 
 void move_session(session_state& session, int to)
 {
-    auto& lease = session.lease;
-    auto* const old = lease.connection_to(std::exchange(lease.balanced_node, to));
+    auto& checkout = session.checkout;
+    auto* const old = checkout.connection_to(std::exchange(checkout.balanced_node, to));
     // A former primary may have state of the session, whose loss must be reported.
-    if (old && old != lease.main_connection() && !lease.shares_connections() &&
+    if (old && old != checkout.main_connection() && !checkout.shares_connections() &&
         old->node() != session.pinning.state_node())
-        drop_connection(session.client, lease, session.work(), *old);
+        drop_connection(session.client, checkout, session.work(), *old);
 }
 
 }  // namespace
@@ -109,19 +109,20 @@ task<> review_balanced_node(session_state& session)
 {
     auto& client = session.client;
     auto& cluster = session.cluster();
-    auto& lease = session.lease;
-    auto& review = lease.balance_review;
+    auto& checkout = session.checkout;
+    auto& review = checkout.balance_review;
     const auto epoch = cluster.balance_epoch();
-    const int from = lease.balanced_node;
+    const int from = checkout.balanced_node;
     const int assigned = assigned_node(client);
     // The router replaces a node that cannot serve reads by itself.
-    if (assigned == from || !can_serve_reads(cluster, lease, from) ||
-        !has_fixed_node(*client.settings) || !client.rules()->is_balancing() || lease.is_exclusive)
+    if (assigned == from || !can_serve_reads(cluster, checkout, from) ||
+        !has_fixed_node(*client.settings) || !client.rules()->is_balancing() ||
+        checkout.is_exclusive)
         co_return review.settle(epoch);
     if (const auto earliest = earliest_move(client); cluster.loop.now() < earliest)
         co_return review.postpone(epoch, earliest);
     review.postpone(epoch, cluster.loop.now() + std::chrono::seconds{1});
-    if (cluster.view->primary < 0 || has_standby_to_check(session.transaction, lease)) co_return;
+    if (cluster.view->primary < 0 || has_standby_to_check(session.transaction, checkout)) co_return;
     const int to = choose_destination(session, assigned);
     if (to != assigned) cluster.causal.want();  // to learn when the assigned node has caught up
     if (to == from) co_return;

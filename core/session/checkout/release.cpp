@@ -28,20 +28,20 @@ constexpr std::size_t drained_bytes_max = 256 * 1024;
 /// Returns true if the connection must not be reused: a reload has outdated it, or it has reached
 /// server_lifetime or child_max_connections. In Pgpool-II the latter ends a child process and its
 /// connections, which keeps backends from growing forever.
-bool must_retire(const client& client, const lease& lease, const server_link& link)
+bool must_retire(const client& client, const checkout& checkout, const server_link& link)
 {
     if (client.cluster().links.is_outdated(link)) return true;
     if (link.is_too_old(client.settings->server_lifetime, client.home.loop.now())) return true;
     const auto limit = static_cast<std::uint64_t>(client.settings->child_max_connections);
     return limit > 0 &&
-           (lease.shares_connections() ? link.sharer_count : link.lease_count) >= limit;
+           (checkout.shares_connections() ? link.sharer_count : link.lease_count) >= limit;
 }
 
 /// Returns true if all of the session's state is recorded, so that its connections can be released.
 bool may_share(const session_state& session)
 {
-    auto& lease = session.lease;
-    return lease.shares_connections() && !lease.has_extra_slot() && !lease.links.empty() &&
+    auto& checkout = session.checkout;
+    return checkout.shares_connections() && !checkout.has_extra_slot() && !checkout.links.empty() &&
            session.transaction.status() == 'I' && !session.transaction.is_in_request() &&
            !has_unmovable_state(session) && !session.pinning.is_pinned() &&
            !session.stream.drops_until_sync() && !session.record.settings.has_uncommitted() &&
@@ -64,7 +64,7 @@ task<> drain(session_state& session, server_link& link)
     // back.
     bool can_continue = link.transport.is_open() && session.stream.streaming_bytes() == 0 &&
                         !link.ledger.awaits_sync();
-    work.now.stop_sending();
+    work.progress.stop_sending();
     bool has_ended_copy = false;
     const auto is_drained = [&link] {
         return link.ledger.is_idle() && link.cancels_under_way == 0;
@@ -84,7 +84,7 @@ task<> drain(session_state& session, server_link& link)
             // With a direct connection, the server would notice the disconnect at its next write.
             if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
                 work.drained_bytes = 0;
-                session.lease.cancel(link);
+                session.checkout.cancel(link);
             }
             if (!link.ledger.is_copying_in() || has_ended_copy) break;
         }
@@ -114,7 +114,7 @@ task<bool> reset(session_state& session, server_link& link)
     auto statements = client.settings->reset_query_list.items;
     // Shared connections rely on their recorded state, so they must be clean whatever
     // reset_query_list contains.
-    if (session.lease.shares_connections() &&
+    if (session.checkout.shares_connections() &&
         (statements.empty() || statements.back() != "DISCARD ALL"))
         statements.emplace_back("DISCARD ALL");
     bool is_clean = true;
@@ -150,49 +150,49 @@ bool is_exchangeable(const session_state& session, const server_link& link)
 
 bool must_close_connection(const session_state& session, const server_link& link)
 {
-    const bool is_closed =
-        session.lease.rejects_connections(link.node()) && link.node() != session.lease.main_node();
+    const bool is_closed = session.checkout.rejects_connections(link.node()) &&
+                           link.node() != session.checkout.main_node();
     const auto& view = *session.cluster().view;
     if (view.is_current(link.node(), link.node_generation))
         return is_closed && is_exchangeable(session, link);
     // A standby's old address is no longer monitored, so its connection is treated as lost.
     const bool is_idle_standby = view.primary >= 0 && link.node() != view.primary &&
                                  link.node() != session.pinning.state_node() &&
-                                 !session.lease.is_exclusive &&
+                                 !session.checkout.is_exclusive &&
                                  session.transaction.status() == 'I' && link.ledger.is_idle();
     return is_idle_standby || is_exchangeable(session, link);
 }
 
 bool has_connection_to_close(const session_state& session)
 {
-    return std::ranges::any_of(session.lease.links, [&session](const auto& link) {
+    return std::ranges::any_of(session.checkout.links, [&session](const auto& link) {
         return must_close_connection(session, *link);
     });
 }
 
 void release_idle_connections(session_state& session)
 {
-    auto& lease = session.lease;
-    if (lease.links.empty() && lease.has_slot() && lease.shares_connections() &&
+    auto& checkout = session.checkout;
+    if (checkout.links.empty() && checkout.has_slot() && checkout.shares_connections() &&
         session.transaction.status() == 'I' && !session.transaction.is_in_request()) {
         // The session has no connection, so any state that it was pinned for is gone.
         session.pinning.unpin();
-        lease.release_pool_slots();
+        checkout.release_pool_slots();
         return;
     }
-    lease.release_unused_pool_slots();
+    checkout.release_unused_pool_slots();
     // A connection's prepared statements are deallocated when they exceed this number.
     constexpr std::size_t statement_count_max = 500;
     if (!may_share(session)) return;
-    for (auto& link : lease.links) {
+    for (auto& link : checkout.links) {
         const auto next = link->residue.after_transaction();
         // After a failed COPY, only another reply shows whether a ReadyForQuery is still due.
         if (link->ledger.may_owe_more() && link->ledger.is_idle() && next != disposal::keep)
             [[unlikely]]
             send_internal_query(session.home(), *link, "");
         if (next == disposal::keep || !is_quiet(*link)) return;
-        if (next == disposal::close || must_retire(session.client, lease, *link)) {
-            drop_connection(session.client, lease, session.work(), *link);
+        if (next == disposal::close || must_retire(session.client, checkout, *link)) {
+            drop_connection(session.client, checkout, session.work(), *link);
             return release_idle_connections(session);
         }
         if (link->statements.size() > statement_count_max) {
@@ -202,7 +202,7 @@ void release_idle_connections(session_state& session)
         }
     }
     const bool are_plans_private = session.effects.take_private_plans();
-    for (auto& link : lease.links) {
+    for (auto& link : checkout.links) {
         link->last_holder = session.client.identity();
         link->returned_at = session.home().loop.now();
         if (are_plans_private) link->residue.add(residue::private_plans);
@@ -212,13 +212,13 @@ void release_idle_connections(session_state& session)
         link->settings_version = server_link::unknown_version;
         link->transaction_settings = 0;
     }
-    lease.release_connections();
+    checkout.release_connections();
 }
 
 task<> release_after_internal_replies(session_state& session)
 {
-    for (std::size_t i = 0; may_share(session) && i < session.lease.links.size(); ++i) {
-        auto& link = *session.lease.links[i];
+    for (std::size_t i = 0; may_share(session) && i < session.checkout.links.size(); ++i) {
+        auto& link = *session.checkout.links[i];
         if (link.ledger.is_idle() || link.ledger.owes_client_results()) continue;
         const scoped_timeout timeout{session.client, reset_timeout};
         co_await drain(session, link);
@@ -228,32 +228,32 @@ task<> release_after_internal_replies(session_state& session)
 
 task<> reset_and_release_connections(session_state& session)
 {
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     auto& client = session.client;
     auto& loop = session.home().loop;
-    for (std::size_t i = 0; i < lease.links.size();) {
-        auto& link = *lease.links[i];
+    for (std::size_t i = 0; i < checkout.links.size();) {
+        auto& link = *checkout.links[i];
         const bool is_read_running =
             !link.ledger.is_idle() && session.record.tracker.unit_is_read();
         scoped_timeout timeout{client};
         if (is_read_running) {
             // The rows of a read are no longer needed. A write runs to completion, as on a direct
             // connection.
-            lease.cancel(link);
+            checkout.cancel(link);
             timeout.start(reset_timeout);
         }
         co_await drain(session, link);
         // A busy server does not notice a closed connection, and would commit.
-        if (client.is_stopped && !lease.is_dead(link)) {
-            if (link.cancels_under_way == 0) lease.cancel(link);
-            co_await lease.wait_for_cancels(link);
+        if (client.is_stopped && !checkout.is_dead(link)) {
+            if (link.cancels_under_way == 0) checkout.cancel(link);
+            co_await checkout.wait_for_cancels(link);
         }
         if (!link.ledger.is_idle()) track_unfinished_writes(session, link);
         timeout.stop();
         const bool is_wanted =
             client.settings->connection_cache && !is_template_database(client.database());
         bool is_clean = is_wanted && link.residue.can_be_reset() &&
-                        !must_retire(client, lease, link) && !client.is_ending &&
+                        !must_retire(client, checkout, link) && !client.is_ending &&
                         link.transport.is_open();
         if (is_clean && !is_unused(client, link)) is_clean = co_await reset(session, link);
         if (!is_clean || !link.is_at_rest()) {
@@ -262,11 +262,11 @@ task<> reset_and_release_connections(session_state& session)
         }
         link.note_discard_all();
         link.transaction_settings = 0;
-        auto clean = std::move(lease.links[i]);
-        lease.links.erase(lease.links.begin() + static_cast<std::ptrdiff_t>(i));
+        auto clean = std::move(checkout.links[i]);
+        checkout.links.erase(checkout.links.begin() + static_cast<std::ptrdiff_t>(i));
         session.cluster().links.put(std::move(clean), loop.now());
     }
-    lease.close();
+    checkout.close();
 }
 
 }  // namespace pgtorii::core

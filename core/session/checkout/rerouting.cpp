@@ -45,7 +45,7 @@ bool has_refused_state(const session_state& session, const server_link& link)
 
 /// Returns true if the request only resets these settings. An empty list stands for the role and
 /// the session authorization.
-bool only_resets_settings(const unit_at_work& work, const std::vector<std::string>& names)
+bool only_resets_settings(const session_work& work, const std::vector<std::string>& names)
 {
     using routing::setting_change;
     const auto is_reset = [&names](const routing::query_facts_ptr& facts) {
@@ -59,8 +59,8 @@ bool only_resets_settings(const unit_at_work& work, const std::vector<std::strin
         return first.change == setting_change::reset_all ||
                (first.change == setting_change::reset && names == std::vector{first.name});
     };
-    if (work.items.empty()) return is_reset(work.facts);
-    return std::ranges::all_of(work.items, [&is_reset](const request_message& item) {
+    if (work.request.items.empty()) return is_reset(work.request.facts);
+    return std::ranges::all_of(work.request.items, [&is_reset](const request_message& item) {
         return !item.statement || is_reset(item.statement->facts);
     });
 }
@@ -68,7 +68,7 @@ bool only_resets_settings(const unit_at_work& work, const std::vector<std::strin
 /// Handles a setting that can no longer be replayed. Returns true if the request resets it anyway.
 /// Otherwise the client receives an error and continues without the setting, but never under
 /// another role than it has chosen.
-bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
+bool is_served_without_setting(client& client, session_record& record, const session_work& work)
 {
     auto error = *work.internal.last_error();
     error.severity = "ERROR";
@@ -90,19 +90,19 @@ bool is_served_without_setting(client& client, session_record& record, const uni
 
 }  // namespace
 
-bool reroute(session_state& session, unit_route& route, const opening& outcome)
+bool reroute(session_state& session, request_route& route, const opening& outcome)
 {
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     auto& client = session.client;
     if (client.is_over()) return false;
-    const bool is_standby = route.node != lease.main_node();
+    const bool is_standby = route.node != checkout.main_node();
     const bool has_transaction = session.transaction.status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
-    if (!has_room && !has_transaction && (client.wants_cancel || !lease.can_use_primary())) {
+    if (!has_room && !has_transaction && (client.wants_cancel || !checkout.can_use_primary())) {
         client.refuse(outcome.error);
         return false;
     }
-    if (has_room && (is_standby || !has_transaction)) lease.avoid(route.node);
+    if (has_room && (is_standby || !has_transaction)) checkout.avoid(route.node);
     if (is_standby) {
         route = resolve(session, {routing::target::primary, routing::reason::no_standby});
         return true;
@@ -122,7 +122,7 @@ bool reroute(session_state& session, unit_route& route, const opening& outcome)
         lose_transaction(session);
         return false;
     }
-    if (has_transaction || lease.is_exclusive || outcome.rejects_user()) {
+    if (has_transaction || checkout.is_exclusive || outcome.rejects_user()) {
         // The transaction's work was lost with its connection. A rejected user must log in again.
         client.send_fatal(error);
         client.is_ending = true;
@@ -140,7 +140,7 @@ bool reroute(session_state& session, unit_route& route, const opening& outcome)
     return false;
 }
 
-bool handle_unusable_connection(session_state& session, unit_route& route, server_link& link,
+bool handle_unusable_connection(session_state& session, request_route& route, server_link& link,
                                 connection_readiness state, bool& must_be_unused)
 {
     if (state == connection_readiness::not_shareable) {
@@ -149,11 +149,11 @@ bool handle_unusable_connection(session_state& session, unit_route& route, serve
             resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
         return true;
     }
-    const bool is_main = route.node == session.lease.main_node();
+    const bool is_main = route.node == session.checkout.main_node();
     if (is_main && has_refused_state(session, link)) {
         // State left by earlier sessions may be the cause, as with temp_buffers.
         must_be_unused = !must_be_unused && link.lease_count > 1;
-        drop_connection(session.client, session.lease, session.work(), link);
+        drop_connection(session.client, session.checkout, session.work(), link);
         return must_be_unused ||
                is_served_without_setting(session.client, session.record, session.work());
     }
@@ -174,11 +174,11 @@ bool handle_unusable_connection(session_state& session, unit_route& route, serve
         drop_at_checkout(session, link);
         return true;  // the caller restarts the transaction elsewhere, or fails it
     }
-    drop_connection(session.client, session.lease, session.work(), link);
+    drop_connection(session.client, session.checkout, session.work(), link);
     return reroute(session, route, failed);
 }
 
-bool handle_failed_reclaim(session_state& session, unit_route& route, server_link& link,
+bool handle_failed_reclaim(session_state& session, request_route& route, server_link& link,
                            bool& must_be_unused)
 {
     const auto error = session.work().internal.take_error();
@@ -188,7 +188,7 @@ bool handle_failed_reclaim(session_state& session, unit_route& route, server_lin
     if (!is_refused)
         return handle_unusable_connection(session, route, link, connection_readiness::lost,
                                           must_be_unused);
-    drop_connection(session.client, session.lease, session.work(), link);
+    drop_connection(session.client, session.checkout, session.work(), link);
     report_server_error(session.client, *error);
     return false;
 }

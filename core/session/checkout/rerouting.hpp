@@ -9,13 +9,13 @@
 namespace pgtorii::core {
 
 /// Handles a connection that could not be opened.
-bool reroute(session_state& session, unit_route& route, const opening& outcome);
+bool reroute(session_state& session, request_route& route, const opening& outcome);
 /// Handles a connection that cannot serve the request in its `state`. Sets `must_be_unused` if the
 /// next attempt needs a connection that no session has used.
-bool handle_unusable_connection(session_state& session, unit_route& route, server_link& link,
+bool handle_unusable_connection(session_state& session, request_route& route, server_link& link,
                                 connection_readiness state, bool& must_be_unused);
 /// Closes a connection that did not take the session's LISTEN channels.
-bool handle_failed_reclaim(session_state& session, unit_route& route, server_link& link,
+bool handle_failed_reclaim(session_state& session, request_route& route, server_link& link,
                            bool& must_be_unused);
 
 }  // namespace pgtorii::core

@@ -9,9 +9,9 @@ namespace pgtorii::core {
 runtime::task<> bind_roles(session_state& session)
 {
     auto& settings = session.record.settings;
-    auto* const link = session.lease.main_connection();
+    auto* const link = session.checkout.main_connection();
     // Unknown code may have set another role than the recorded one.
-    if (!link || session.lease.is_exclusive || !settings.has_role_by_name() ||
+    if (!link || session.checkout.is_exclusive || !settings.has_role_by_name() ||
         !settings.is_certain() || link->settings_version != settings.version() ||
         !link->is_at_rest() || link->residue.has(residue::unknown_state))
         co_return;

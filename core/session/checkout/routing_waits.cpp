@@ -1,7 +1,7 @@
 #include "core/session/checkout/routing_waits.hpp"
 
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/analyze/process_lookups.hpp"
-#include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/rebalancing.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
@@ -24,9 +24,9 @@ namespace {
 /// Tests the connection to the primary after a failed catalog lookup, and closes it if it is lost,
 /// so that the checkout moves the transaction. After a statement with unknown effects was sent, the
 /// transaction could no longer move.
-task<> detect_lost_primary(session_state& session, const unit_route& route)
+task<> detect_lost_primary(session_state& session, const request_route& route)
 {
-    auto* const link = session.lease.main_connection();
+    auto* const link = session.checkout.main_connection();
     if (!link || link->node() != route.node || session.transaction.is_in_request() ||
         !may_move_transaction(session))
         co_return;
@@ -43,7 +43,7 @@ task<> detect_lost_primary(session_state& session, const unit_route& route)
 /// Returns true if a state check has aborted the transaction, for example by statement_timeout.
 bool has_check_failed_transaction(const session_state& session)
 {
-    const auto* const primary = session.lease.main_connection();
+    const auto* const primary = session.checkout.main_connection();
     return primary && primary->status == 'E' && session.transaction.status() == 'T' &&
            !session.transaction.is_in_request() && session.work().internal.last_error();
 }
@@ -58,11 +58,11 @@ bool is_role_dropped(const client& client, const protocol::pg_error& error)
 
 }  // namespace
 
-task<unit_route> wait_to_route(session_state& session, unit& request)
+task<request_route> wait_to_route(session_state& session, request_framing& framing)
 {
     auto& work = session.work();
     auto& client = session.client;
-    auto route = analyze_and_route(session, request);
+    auto route = analyze_and_route(session, framing);
     auto start = session.home().loop.now();
     auto replay_start = start;  // catalog lookups do not use up causal_reads_timeout
     bool is_causal_waiter = false;
@@ -77,15 +77,16 @@ task<unit_route> wait_to_route(session_state& session, unit& request)
         } else if (must_review_node(session)) {
             co_await review_balanced_node(session);
             start = replay_start = session.home().loop.now();
-        } else if (work.question) {
+        } else if (work.request.question) {
             const auto until = start + client.settings->catalog_wait_timeout;
             ++work.lookup_count;
-            work.way.has_waited = !co_await wait_for_facts(session, work.question, until);
+            work.request.has_waited =
+                !co_await wait_for_facts(session, work.request.question, until);
             replay_start = session.home().loop.now();
         } else if (const auto left = replay_start + client.settings->causal_reads_timeout -
                                      session.home().loop.now();
                    left.count() <= 0) {
-            work.way.has_waited = true;
+            work.request.has_waited = true;
         } else if (was_causal_waiter) {
             // The transaction's own locks on the standby may be what holds up replay.
             if (work.standby.is_idle()) leave_idle_standby(session);
@@ -96,18 +97,19 @@ task<unit_route> wait_to_route(session_state& session, unit& request)
             session.cluster().add_causal_waiter(client.id);
             is_causal_waiter = true;
         }
-        route = analyze_and_route(session, request);
+        route = analyze_and_route(session, framing);
     }
-    work.way.has_waited = true;
-    if (must_answer_locally(work, route)) route = analyze_and_route(session, request);
-    if (work.question && !client.is_over()) co_await detect_lost_primary(session, route);
+    work.request.has_waited = true;
+    if (must_answer_locally(work, route)) route = analyze_and_route(session, framing);
+    if (work.request.question && !client.is_over()) co_await detect_lost_primary(session, route);
     co_return route;
 }
 
-task<request_outcome> refuse_after_routing_wait(session_state& session, const unit& request)
+task<request_outcome> refuse_after_routing_wait(session_state& session,
+                                                const request_framing& framing)
 {
     if (session.client.is_over() || !has_check_failed_transaction(session))
-        co_return co_await fail_if_canceled(session, request);
+        co_return co_await fail_if_canceled(session, framing);
     auto& client = session.client;
     const auto& error = *session.work().internal.last_error();
     // The role was dropped. End the session as role_check_period soon would, instead of blaming its
@@ -117,11 +119,11 @@ task<request_outcome> refuse_after_routing_wait(session_state& session, const un
                            .message = "terminating connection due to administrator command",
                            .detail = "The role of the session has been dropped."});
         client.is_ending = true;
-        co_return co_await fail_if_canceled(session, request);
+        co_return co_await fail_if_canceled(session, framing);
     }
     client.refuse(error);
     session.record.tracker.ready('E');
-    co_return refuse_request(session, request);
+    co_return refuse_request(session, framing);
 }
 
 }  // namespace pgtorii::core

@@ -10,11 +10,11 @@ namespace pgtorii::core {
 // causal reads.
 
 /// Waits a limited time for missing information, then routes the request again.
-runtime::task<unit_route> wait_to_route(session_state& session, unit& request);
+runtime::task<request_route> wait_to_route(session_state& session, request_framing& framing);
 
 /// Refuses the request if it was canceled meanwhile, or if a state check has failed its
 /// transaction.
 runtime::task<request_outcome> refuse_after_routing_wait(session_state& session,
-                                                         const unit& request);
+                                                         const request_framing& framing);
 
 }  // namespace pgtorii::core

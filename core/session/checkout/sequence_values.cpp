@@ -2,7 +2,7 @@
 
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/parts/internal_messages.hpp"
 
@@ -26,11 +26,12 @@ struct sequence_use {
 
 sequence_use sequence_use_of(session_state& session, const routing::query_facts_ptr& sent)
 {
-    using routing::verdict;
+    using routing::statement_effects;
     const auto found = possible_effects(session, routing::content_of(sent));
-    sequence_use use{.advances = found.leaves(verdict::sequence_values | verdict::anything),
-                     .reads_values = found.leaves(verdict::reads_sequences)};
-    use.is_likely = found.leaves(verdict::sequence_values);
+    sequence_use use{
+        .advances = found.leaves(statement_effects::sequence_values | statement_effects::anything),
+        .reads_values = found.leaves(statement_effects::reads_sequences)};
+    use.is_likely = found.leaves(statement_effects::sequence_values);
     bool is_read = true;
     for (const auto& statement : sent->statements) {
         for_each_nested_statement(session.record, session.work(), statement,
@@ -42,13 +43,13 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
     }
     // The catalog facts of DDL may expire between Bind and Execute, and DISCARD SEQUENCES at that
     // point would begin a pipeline, so discard beforehand.
-    use.advances |= !session.work().way.has_end && sent->first().changes_schema;
-    use.is_unlikely =
-        is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);
+    use.advances |= !session.work().request.has_end && sent->first().changes_schema;
+    use.is_unlikely = is_read && !found.leaves(statement_effects::sequence_values) &&
+                      routing::is_unlikely(found.uncertainty);
     use.is_clean_call = !sent->is_multi() &&
                         sent->first().kind == routing::statement_kind::select &&
                         !sent->first().takes_numbers && !sent->first().uses_defaults &&
-                        !use.reads_values && found.state == verdict::sequence_values;
+                        !use.reads_values && found.state == statement_effects::sequence_values;
     return use;
 }
 
@@ -61,13 +62,13 @@ bool are_values_unwanted(session_state& session, const server_link& link)
     constexpr std::chrono::milliseconds recently{100};
     const auto& pool = *session.client.pool;
     const auto& work = session.work();
-    const bool is_alone = session.transaction.status() == 'I' && work.way.has_end &&
-                          (work.items.empty() || !work.way.is_pipeline);
+    const bool is_alone = session.transaction.status() == 'I' && work.request.has_end &&
+                          (work.request.items.empty() || !work.request.is_pipeline);
     if (!is_alone || !link.residue.has(residue::foreign_sequences) || pool.reserves_for_currval ||
         session.pinning.is_pinned())
         return false;
     return session.home().loop.now() - link.previous_holder_left < recently &&
-           session.lease.count_discard_for_call();
+           session.checkout.count_discard_for_call();
 }
 
 }  // namespace
@@ -75,8 +76,8 @@ bool are_values_unwanted(session_state& session, const server_link& link)
 bool must_discard_sequences(session_state& session, server_link& link,
                             const routing::query_facts_ptr& sent)
 {
-    auto& lease = session.lease;
-    if (!lease.shares_connections() || link.node() != lease.main_node() ||
+    auto& checkout = session.checkout;
+    if (!checkout.shares_connections() || link.node() != checkout.main_node() ||
         session.transaction.status() == 'E')
         return false;
     const auto& first = sent->first();
@@ -86,11 +87,11 @@ bool must_discard_sequences(session_state& session, server_link& link,
     const auto use = sequence_use_of(session, sent);
     if (use.reads_values &&
         (link.residue.has(residue::own_sequences) ? link.residue.has(residue::foreign_sequences)
-                                                  : lease.has_released_sequences()) &&
+                                                  : checkout.has_released_sequences()) &&
         !session.client.pool->reserves_for_currval)
-        lease.note_late_currval();
-    if (use.reads_values) lease.note_sequence_read();
-    if (use.is_likely) lease.note_sequence_advanced();
+        checkout.note_late_currval();
+    if (use.reads_values) checkout.note_sequence_read();
+    if (use.is_likely) checkout.note_sequence_advanced();
     if (use.advances) {
         link.residue.add(residue::own_sequences);
         if (session.client.settings->pin_sequence_numbers && !use.is_unlikely)
@@ -106,18 +107,19 @@ bool must_discard_sequences(session_state& session, server_link& link,
 
 void discard_sequences_before_request(session_state& session, server_link& link)
 {
-    if (session.work().way.is_single_statement && session.work().way.plain_read) return;
+    if (session.work().request.is_single_statement && session.work().request.plain_read) return;
     // DISCARD takes a snapshot, so it must follow such statements, inside the request.
     const auto precedes_snapshot = [](const request_message& item) {
         const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
         return facts && (changes_characteristics(facts->first()) ||
                          facts->first().kind == routing::statement_kind::lock);
     };
-    if (link.status == 'T' && std::ranges::any_of(session.work().items, precedes_snapshot)) return;
+    if (link.status == 'T' && std::ranges::any_of(session.work().request.items, precedes_snapshot))
+        return;
     const bool is_needed =
-        std::ranges::any_of(session.work().items, [&](const request_message& item) {
+        std::ranges::any_of(session.work().request.items, [&](const request_message& item) {
             const bool prepares = item.type == 'P' || item.type == 'B';
-            const bool may_run = item.type == 'E' || (prepares && !session.work().way.has_end);
+            const bool may_run = item.type == 'E' || (prepares && !session.work().request.has_end);
             return may_run && item.statement && item.statement->facts &&
                    must_discard_sequences(session, link, item.statement->facts);
         });

@@ -58,24 +58,24 @@ enum class setup_step : std::uint8_t {
 
 /// Returns true if the internal ROLLBACK on a standby has failed. A recovery conflict can cancel
 /// any statement, even that one.
-bool is_left_in_transaction(const transaction& transaction, const lease& lease,
+bool is_left_in_transaction(const transaction& transaction, const checkout& checkout,
                             const server_link& link)
 {
     return link.status != 'I' && !link.residue.has(residue::read_transaction) &&
-           (transaction.status() == 'I' || link.node() != lease.main_node());
+           (transaction.status() == 'I' || link.node() != checkout.main_node());
 }
 
 /// Returns true if a standby's connection can serve the request as it is. A standby rejects
 /// SERIALIZABLE. With REPEATABLE READ, a transaction or request that continues elsewhere would see
 /// two snapshots.
 bool is_standby_ready(const session_record& record, const transaction& transaction,
-                      const unit_at_work& work, const server_link& link)
+                      const session_work& work, const server_link& link)
 {
     if (transaction.status() != 'I') {
         return link.residue.has(residue::read_transaction) &&
                link.transaction_settings == record.settings.transaction_change_count();
     }
-    if (link.isolation == link_isolation::repeatable_read) return work.way.has_end;
+    if (link.isolation == link_isolation::repeatable_read) return work.request.has_end;
     return link.isolation == link_isolation::read_committed;
 }
 
@@ -95,9 +95,9 @@ bool may_join_transaction(const routing::session_tracker& tracker, const server_
 bool must_take_snapshot(session_state& session)
 {
     const auto& work = session.work();
-    return session.transaction.status() == 'T' && work.facts &&
-           (work.items.empty() || work.way.is_single_statement) &&
-           needs_earlier_snapshot(session.record, session.transaction, *work.facts);
+    return session.transaction.status() == 'T' && work.request.facts &&
+           (work.request.items.empty() || work.request.is_single_statement) &&
+           needs_earlier_snapshot(session.record, session.transaction, *work.request.facts);
 }
 
 task<bool> join_standby(session_state& session, server_link& link)
@@ -114,16 +114,16 @@ task<bool> join_standby(session_state& session, server_link& link)
 bool lacks_custom_settings(session_state& session, const server_link& link)
 {
     const auto& own = session.record.custom_names;
-    return !(link.custom_names == own) && !session.lease.is_exclusive &&
+    return !(link.custom_names == own) && !session.checkout.is_exclusive &&
            !link.custom_names.statement_for(own).empty();
 }
 
 /// Returns the prepared statements of other sessions that the request could see.
 std::vector<std::string> visible_statements(session_state& session, server_link& link)
 {
-    if (!session.work().facts) return {};
-    return foreign_statements(session.record, session.lease, session.work(), link,
-                              *session.work().facts);
+    if (!session.work().request.facts) return {};
+    return foreign_statements(session.record, session.checkout, session.work(), link,
+                              *session.work().request.facts);
 }
 
 [[gnu::always_inline]] inline due when_due(setup_step step, session_state& session,
@@ -132,20 +132,22 @@ std::vector<std::string> visible_statements(session_state& session, server_link&
     auto& record = session.record;
     const auto& client = session.client;
     const auto& transaction = session.transaction;
-    const auto& lease = session.lease;
+    const auto& checkout = session.checkout;
     const auto& work = session.work();
     switch (step) {
     case setup_step::foreign_custom_settings:
         return due_if(!(link.custom_names == record.custom_names) &&
                       exposes_foreign_settings(session, link));
     case setup_step::stale_transaction:
-        return due_if(is_left_in_transaction(transaction, lease, link));
-    case setup_step::outdated_plans: return due_if(must_discard_plans(client, lease, work, link));
+        return due_if(is_left_in_transaction(transaction, checkout, link));
+    case setup_step::outdated_plans:
+        return due_if(must_discard_plans(client, checkout, work, link));
     case setup_step::primary_identity:  // A Query that only reads commits nothing.
-        return due_if(lacks_primary_run(client, lease, link) &&
-                      !(work.way.plain_read && work.items.empty() && transaction.status() == 'I'));
+        return due_if(lacks_primary_run(client, checkout, link) &&
+                      !(work.request.plain_read && work.request.items.empty() &&
+                        transaction.status() == 'I'));
     case setup_step::settings:
-        return due_if(lacks_settings(record, lease, link) && !work.way.needs_no_settings,
+        return due_if(lacks_settings(record, checkout, link) && !work.request.needs_no_settings,
                       due::as_reset);
     case setup_step::application_name:  // Its Query drops the unnamed statement.
         return due_if(lacks_application_name(client, link),
@@ -154,12 +156,12 @@ std::vector<std::string> visible_statements(session_state& session, server_link&
         return due_if(link.status == 'I' && lacks_custom_settings(session, link));
     case setup_step::foreign_statements: return due_if(!visible_statements(session, link).empty());
     case setup_step::deferred_begin:
-        return due_if(transaction.is_deferred() && link.node() == lease.main_node(),
-                      work.way.sends_deferred_begin ? due::with_request : due::now);
+        return due_if(transaction.is_deferred() && link.node() == checkout.main_node(),
+                      work.request.sends_deferred_begin ? due::with_request : due::now);
     case setup_step::snapshot:
-        return due_if(must_take_snapshot(session) && link.node() == lease.main_node());
+        return due_if(must_take_snapshot(session) && link.node() == checkout.main_node());
     case setup_step::standby_part:
-        return due_if(link.node() != lease.main_node() &&
+        return due_if(link.node() != checkout.main_node() &&
                       !is_standby_ready(record, transaction, work, link));
     case setup_step::channels: return due_if(must_reclaim_channels(session, link.node()));
     case setup_step::prepared_statements:
@@ -176,21 +178,21 @@ bool blocks_pipeline(setup_step step, session_state& session, server_link& link)
     const auto& work = session.work();
     switch (step) {
     case setup_step::foreign_custom_settings:
-        return !session.lease.is_exclusive && !client.settings->allow_empty_custom_settings &&
+        return !session.checkout.is_exclusive && !client.settings->allow_empty_custom_settings &&
                !link.custom_names.is_subset_of(session.record.custom_names);
     case setup_step::outdated_plans:
-        return link.node() == session.lease.main_node()
+        return link.node() == session.checkout.main_node()
                    ? !link.plan_age.is_current(client.catalog().name_hidden_at(), false)
                    : when_due(step, session, link) != due::never;
     case setup_step::custom_settings: return lacks_custom_settings(session, link);
     case setup_step::prepared_statements: {
-        if (replaces_unnamed(work.items)) return false;
-        const auto& statement = *work.items.front().statement;
+        if (replaces_unnamed(work.request.items)) return false;
+        const auto& statement = *work.request.items.front().statement;
         // The result type is not checked in a failed transaction, which a queued request may end.
         return (statement.name.empty() && work.pipeline->has_replaced_unnamed()) ||
                session.transaction.status() == 'E' ||
                lacks_statement(session.record, link, statement, statement.link_name()) ||
-               must_check_result_type(session, {.type = unit::kind::extended}, link);
+               must_check_result_type(session, {.type = request_framing::kind::extended}, link);
     }
     default: return false;  // The pipeline's first request has had it, and none undoes it.
     }
@@ -248,7 +250,7 @@ bool has_step_due(session_state& session, server_link& link, due from,
 
 server_link* ready_connection(session_state& session, int node, bool resets_inline)
 {
-    auto* const link = session.lease.connection_to(node);
+    auto* const link = session.checkout.connection_to(node);
     const bool is_ready = link && link->ledger.is_idle() && link->cancels_under_way == 0 &&
                           !link->residue.has(residue::late_cancel) &&
                           !has_step_due(session, *link, resets_inline ? due::now : due::as_reset,
@@ -293,7 +295,7 @@ task<connection_readiness> replay_state(session_state& session, server_link& lin
         co_return is_healthy ? connection_readiness::not_shareable : connection_readiness::lost;
     }
     const bool is_usable =
-        link.node() == session.lease.main_node() || (!link.is_broken() && link.ledger.is_idle());
+        link.node() == session.checkout.main_node() || (!link.is_broken() && link.ledger.is_idle());
     co_return is_usable ? connection_readiness::ready : connection_readiness::lost;
 }
 

@@ -5,7 +5,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include <fmt/format.h>
 
@@ -126,7 +126,7 @@ task<bool> switch_to_subscription(session_state& session, listener_state& listen
     if (!is_shared) send_notifications(client, received->after_marker());
     if (received->has_gap() || (!is_shared && !is_clean))
         terminate_listener(client, received->has_gap());
-    if (!is_clean) drop_connection(client, session.lease, session.work(), link);
+    if (!is_clean) drop_connection(client, session.checkout, session.work(), link);
     co_return is_shared;
 }
 
@@ -137,7 +137,7 @@ task<bool> share_channels(session_state& session, server_link& link)
     auto& client = session.client;
     auto* const hub = session.cluster().notifications;
     if (!hub || link.residue.has(residue::login_trigger)) co_return false;
-    auto& listener = session.lease.become_listener();
+    auto& listener = session.checkout.become_listener();
     if (listener.is_shared) {
         // A supposed plain read has run LISTEN. Notifications from two connections could not be
         // ordered.
@@ -180,9 +180,9 @@ bool may_use_channels(session_state& session)
                 routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
     };
     const auto& work = session.work();
-    if (!work.way.has_end) return true;
-    if (work.items.empty()) return !is_unrelated(work.facts);
-    return !std::ranges::all_of(work.items, [&](const request_message& item) {
+    if (!work.request.has_end) return true;
+    if (work.request.items.empty()) return !is_unrelated(work.request.facts);
+    return !std::ranges::all_of(work.request.items, [&](const request_message& item) {
         return item.type == 'S' || item.type == 'C' ||
                (item.statement && is_unrelated(item.statement->facts));
     });
@@ -194,7 +194,7 @@ task<bool> reclaim_channels(session_state& session, server_link& link)
 {
     auto& client = session.client;
     auto& pins = session.pinning;
-    auto& listener = *session.lease.listener();
+    auto& listener = *session.checkout.listener();
     auto& subscribed = *listener.subscribed;
     // The pin comes before the first wait, so that a switchover waits for the move.
     const bool was_pinned = pins.is_pinned();
@@ -232,24 +232,24 @@ task<bool> reclaim_channels(session_state& session, server_link& link)
 
 void review_listener_pin(session_state& session)
 {
-    auto& listener = *session.lease.listener();
+    auto& listener = *session.checkout.listener();
     auto& pins = session.pinning;
     const auto& cluster = session.cluster();
     if (listener.is_shared || session.transaction.is_open()) return;
-    if (!pins.is_pinned()) return stop_listening(session.client, session.lease);
+    if (!pins.is_pinned()) return stop_listening(session.client, session.checkout);
     const bool is_wanted =
-        session.lease.has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
+        session.checkout.has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
     if (listener.is_pin_brief && is_wanted) listener.delay.disarm();
     if (listener.delay.is_armed()) return;
     if (std::exchange(listener.is_check_pending, false)) pins.request_check();
     if (!pins.is_check_due()) listener.is_pin_brief = false;
 }
 
-bool deliver_notifications(client& client, lease& lease)
+bool deliver_notifications(client& client, checkout& checkout)
 {
     using enum subscription::status;
-    const auto& listener = *lease.listener();
-    if (!listener.is_shared || client.is_over() || lease.has_partial_reply()) return true;
+    const auto& listener = *checkout.listener();
+    if (!listener.is_shared || client.is_over() || checkout.has_partial_reply()) return true;
     const auto state = listener.subscribed->state();
     if (state != overflowed) {
         client.flush();
@@ -264,12 +264,12 @@ bool deliver_notifications(client& client, lease& lease)
     return false;
 }
 
-void stop_listening(const client& client, lease& lease)
+void stop_listening(const client& client, checkout& checkout)
 {
-    auto* const listener = lease.listener();
+    auto* const listener = checkout.listener();
     if (!listener) return;
     replace_subscription(client, *listener, nullptr);
-    lease.forget_listener();
+    checkout.forget_listener();
 }
 
 }  // namespace pgtorii::core

@@ -19,8 +19,8 @@ bool may_use_channels(session_state& session);
 /// current request runs on this node.
 inline bool must_reclaim_channels(session_state& session, int node)
 {
-    const auto* const listener = session.lease.listener();
-    return listener && listener->is_shared && node == session.lease.main_node() &&
+    const auto* const listener = session.checkout.listener();
+    return listener && listener->is_shared && node == session.checkout.main_node() &&
            may_use_channels(session);
 }
 
@@ -29,14 +29,14 @@ inline bool must_reclaim_channels(session_state& session, int node)
 runtime::task<bool> reclaim_channels(session_state& session, server_link& link);
 
 /// Makes a state check due if it is time to move the channels back to the shared connection.
-/// Requires that lease::listener() is not null.
+/// Requires that checkout::listener() is not null.
 void review_listener_pin(session_state& session);
 
 /// Sends queued notifications between requests. Returns false if the session is over, because the
 /// listening connection was lost or the queue has overflowed. Requires a listener.
-bool deliver_notifications(client& client, lease& lease);
+bool deliver_notifications(client& client, checkout& checkout);
 
 /// Ends the session's subscription, if it has one.
-void stop_listening(const client& client, lease& lease);
+void stop_listening(const client& client, checkout& checkout);
 
 }  // namespace pgtorii::core

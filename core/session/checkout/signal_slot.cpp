@@ -20,16 +20,17 @@ bool only_signals(const routing::query_facts_ptr& facts, std::string_view sql)
            uses.backend_pid_calls.empty();
 }
 
-bool is_signal_request(const client& client, const unit_at_work& work, const unit& request)
+bool is_signal_request(const client& client, const session_work& work,
+                       const request_framing& framing)
 {
-    if (!request.is_whole || !request.has_end) return false;
-    if (request.type == unit::kind::query) {
+    if (!framing.is_whole || !framing.has_end) return false;
+    if (framing.type == request_framing::kind::query) {
         const auto text = protocol::as_text(
-            client.input.bytes().first(request.bytes).subspan(protocol::frame_header::size));
-        return only_signals(work.facts, text.substr(0, text.find('\0')));
+            client.input.bytes().first(framing.bytes).subspan(protocol::frame_header::size));
+        return only_signals(work.request.facts, text.substr(0, text.find('\0')));
     }
-    return !work.items.empty() && work.items.back().type == 'S' &&
-           std::ranges::all_of(work.items, [](const request_message& item) {
+    return !work.request.items.empty() && work.request.items.back().type == 'S' &&
+           std::ranges::all_of(work.request.items, [](const request_message& item) {
                return item.type == 'S' ||
                       (item.statement && only_signals(item.statement->facts, item.statement->text));
            });
@@ -37,23 +38,23 @@ bool is_signal_request(const client& client, const unit_at_work& work, const uni
 
 }  // namespace
 
-bool take_slot_for_signal(session_state& session, const unit& request)
+bool take_slot_for_signal(session_state& session, const request_framing& framing)
 {
-    auto& lease = session.lease;
-    if (lease.has_slot() || session.transaction.is_open() || lease.listener() ||
-        session.pinning.is_pinned() || !is_signal_request(session.client, session.work(), request))
+    auto& checkout = session.checkout;
+    if (checkout.has_slot() || session.transaction.is_open() || checkout.listener() ||
+        session.pinning.is_pinned() || !is_signal_request(session.client, session.work(), framing))
         return false;
-    if (!lease.try_primary_slot()) lease.take_extra_slot();
-    return lease.has_primary_slot() || lease.has_extra_slot();
+    if (!checkout.try_primary_slot()) checkout.take_extra_slot();
+    return checkout.has_primary_slot() || checkout.has_extra_slot();
 }
 
 void release_signal_slot(session_state& session)
 {
-    auto& lease = session.lease;
-    while (!lease.links.empty())
-        drop_connection(session.client, lease, session.work(), *lease.links.back());
+    auto& checkout = session.checkout;
+    while (!checkout.links.empty())
+        drop_connection(session.client, checkout, session.work(), *checkout.links.back());
     session.pinning.unpin();
-    lease.release_pool_slots();
+    checkout.release_pool_slots();
 }
 
 }  // namespace pgtorii::core

@@ -14,16 +14,16 @@ using runtime::task;
 
 namespace {
 
-bool is_movable_read(session_state& session, const unit_route& route)
+bool is_movable_read(session_state& session, const request_route& route)
 {
     // Only the chosen standby is known to accept the role of a SET LOCAL.
-    const auto& facts = session.work().facts;
+    const auto& facts = session.work().request.facts;
     const bool is_setting = facts && (facts->first().change == routing::setting_change::set_local ||
                                       !facts->first().assignments.empty());
     return route.choice.target == routing::target::balanced && !is_setting;
 }
 
-void read_from_primary(session_state& session, unit_route& route)
+void read_from_primary(session_state& session, request_route& route)
 {
     // Later reads of the transaction must neither wait again nor see older data.
     if (session.transaction.status() != 'I') session.record.tracker.keep_transaction();
@@ -31,7 +31,7 @@ void read_from_primary(session_state& session, unit_route& route)
 }
 
 /// Returns the other standbys that may serve the read, beginning at a random one.
-std::vector<int> overflow_nodes(session_state& session, const unit_route& route)
+std::vector<int> overflow_nodes(session_state& session, const request_route& route)
 {
     std::vector<int> nodes;
     if (!is_movable_read(session, route)) return nodes;
@@ -54,7 +54,7 @@ bool is_at_node_limit(const client& client, int node)
 
 /// Takes an unused pool slot of the route's standby, or else of another. Otherwise returns false,
 /// and leaves the route at the standby to wait for.
-task<bool> take_unused_slot(session_state& session, unit_route& route, std::vector<int> nodes)
+task<bool> take_unused_slot(session_state& session, request_route& route, std::vector<int> nodes)
 {
     auto& client = session.client;
     const int chosen = route.node;
@@ -65,7 +65,7 @@ task<bool> take_unused_slot(session_state& session, unit_route& route, std::vect
         if (node == chosen) return true;
         if (!may_overflow_to(session, node)) return false;
         if (needs_proof) use_substitute(session, node);  // the way back needs the same proof
-        route.node = session.work().way.read_node = node;
+        route.node = session.work().request.read_node = node;
         return true;
     };
     std::vector<int> current_nodes;
@@ -75,9 +75,9 @@ task<bool> take_unused_slot(session_state& session, unit_route& route, std::vect
             if (!has_caught_up) continue;
         }
         current_nodes.push_back(node);
-        bool has_slot = session.lease.has_pool_slot_for(node);
+        bool has_slot = session.checkout.has_pool_slot_for(node);
         if (!has_slot && !session.cluster().links.account_of(*client.pool, node).has_backlog())
-            has_slot = co_await session.lease.try_standby_slot(node, {});
+            has_slot = co_await session.checkout.try_standby_slot(node, {});
         if (has_slot && move_to(node)) co_return true;
     }
     for (const int node : current_nodes) {
@@ -86,64 +86,66 @@ task<bool> take_unused_slot(session_state& session, unit_route& route, std::vect
     co_return false;
 }
 
-task<lease::pool_slot_outcome> take_slot_for_standby(session_state& session, unit_route& route)
+task<checkout::pool_slot_outcome> take_slot_for_standby(session_state& session,
+                                                        request_route& route)
 {
-    using enum lease::pool_slot_outcome;
-    auto& lease = session.lease;
+    using enum checkout::pool_slot_outcome;
+    auto& checkout = session.checkout;
     auto& client = session.client;
     // In session pooling the primary's pool slot admits the session, which then never queues again.
-    if (!lease.shares_connections()) {
-        if (const auto outcome = co_await lease.take_primary_slot(true); outcome != taken)
+    if (!checkout.shares_connections()) {
+        if (const auto outcome = co_await checkout.take_primary_slot(true); outcome != taken)
             co_return outcome;
     }
     // A request that is not load-balanced may be a write whose primary was replaced while it
     // waited.
     const bool is_read = route.choice.target == routing::target::balanced;
-    while (lease.budget_of(route.node) != primary_budget) {
-        if (lease.has_pool_slot_for(route.node)) co_return taken;
+    while (checkout.budget_of(route.node) != primary_budget) {
+        if (checkout.has_pool_slot_for(route.node)) co_return taken;
         if (auto others = overflow_nodes(session, route); !others.empty()) {
             if (co_await take_unused_slot(session, route, std::move(others))) co_return taken;
         }
-        if (is_read) lease.release_unused_pool_slots();
-        const bool may_wait = lease.shares_connections() && !is_at_node_limit(client, route.node);
-        if ((may_wait && !lease.has_slot()) || (is_read && !lease.can_use_primary())) {
-            const auto outcome = co_await lease.wait_for_pool_slot(route.node, true);
+        if (is_read) checkout.release_unused_pool_slots();
+        const bool may_wait =
+            checkout.shares_connections() && !is_at_node_limit(client, route.node);
+        if ((may_wait && !checkout.has_slot()) || (is_read && !checkout.can_use_primary())) {
+            const auto outcome = co_await checkout.wait_for_pool_slot(route.node, true);
             if (outcome != withdrawn) co_return outcome;
-            if (can_serve_reads(session.cluster(), lease, route.node)) continue;
+            if (can_serve_reads(session.cluster(), checkout, route.node)) continue;
         } else {
             const clock::duration max_wait =
                 may_wait ? fixed_limits.standby_slot : clock::duration{};
-            if (co_await lease.try_standby_slot(route.node, max_wait)) co_return taken;
+            if (co_await checkout.try_standby_slot(route.node, max_wait)) co_return taken;
         }
         if (client.is_over() || client.wants_cancel) co_return missed;
         read_from_primary(session, route);
     }
-    if (lease.has_pool_slot_for(route.node)) co_return taken;
-    co_return co_await lease.take_primary_slot(true);
+    if (checkout.has_pool_slot_for(route.node)) co_return taken;
+    co_return co_await checkout.take_primary_slot(true);
 }
 
 }  // namespace
 
-void avoid_congested_standby(session_state& session, unit_route& route)
+void avoid_congested_standby(session_state& session, request_route& route)
 {
     const auto& view = *session.cluster().view;
-    if (!session.lease.shares_connections() || !is_movable_read(session, route) ||
-        !view.is_valid(route.node) || session.lease.main_node() != view.primary)
+    if (!session.checkout.shares_connections() || !is_movable_read(session, route) ||
+        !view.is_valid(route.node) || session.checkout.main_node() != view.primary)
         return;
     const int node = choose_if_congested(session, route.node);
     if (node == view.primary)
         read_from_primary(session, route);
     else
-        route.node = session.work().way.read_node = node;
+        route.node = session.work().request.read_node = node;
 }
 
-task<lease::pool_slot_outcome> take_slot(session_state& session, unit_route& route)
+task<checkout::pool_slot_outcome> take_slot(session_state& session, request_route& route)
 {
     // Writes that wait for a primary may hold all of its pool slots, so a read tries a standby.
     if (route.node < 0 && is_read_for_any_standby(route.choice.reason))
         (void)reroute_to_standby(session, route);
-    if (session.lease.budget_of(route.node) == primary_budget)
-        return session.lease.take_primary_slot(true);
+    if (session.checkout.budget_of(route.node) == primary_budget)
+        return session.checkout.take_primary_slot(true);
     return take_slot_for_standby(session, route);
 }
 

@@ -12,8 +12,8 @@ namespace pgtorii::core {
 
 /// May send the first read of a transaction block elsewhere. Such a transaction holds a pool slot
 /// of the primary, so those on one slow standby would soon leave none for writes.
-void avoid_congested_standby(session_state& session, unit_route& route);
+void avoid_congested_standby(session_state& session, request_route& route);
 /// Waits until the session has a pool slot for the route's node. May change `route`.
-runtime::task<lease::pool_slot_outcome> take_slot(session_state& session, unit_route& route);
+runtime::task<checkout::pool_slot_outcome> take_slot(session_state& session, request_route& route);
 
 }  // namespace pgtorii::core

@@ -237,7 +237,7 @@ task<check_result> check_all_state(session_state& session, server_link& link)
     if (!custom) co_return check_result::no_answer;
     const bool is_standby = link.residue.has(residue::unknown_state)
                                 ? link.residue.has_unknown_standby_state()
-                                : link.node() != session.lease.main_node();
+                                : link.node() != session.checkout.main_node();
     // Assume no unlisted settings on a standby: code that is seen to call set_config() goes to the
     // primary.
     const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
@@ -279,7 +279,7 @@ task<check_result> check_pin_causes(session_state& session, server_link& link)
 /// If no connection has unknown state, the recorded settings determine name resolution again.
 void confirm_recorded_state(session_state& session)
 {
-    if (has_unknown_state(session.lease, session.effects)) return;
+    if (has_unknown_state(session.checkout, session.effects)) return;
     session.effects.confirm_state();
     if (session.transaction.status() == 'I') session.record.settings.observe_namespace({});
 }
@@ -297,7 +297,7 @@ task<> check_standby(session_state& session, server_link& link)
         co_await discover_custom_settings(session, link);
         co_return session.pinning.request_check();
     }
-    if (!routing::is_unlikely(link.residue.doubt()) && !session.client.is_over()) {
+    if (!routing::is_unlikely(link.residue.uncertainty()) && !session.client.is_over()) {
         session.client.send_fatal(
             {.sqlstate = "57P01",
              .message =
@@ -305,7 +305,7 @@ task<> check_standby(session_state& session, server_link& link)
              .detail = "A function that ran on that server may have changed settings."});
         session.client.is_ending = true;
     }
-    drop_connection(session.client, session.lease, session.work(), link);
+    drop_connection(session.client, session.checkout, session.work(), link);
 }
 
 /// Applies the result of a state check on the primary, for a session that keeps its connection.
@@ -313,7 +313,7 @@ task<> apply_primary_result(session_state& session, server_link& link, check_res
 {
     auto& pinning = session.pinning;
     auto& tracker = session.record.tracker;
-    const bool is_shared = session.lease.shares_connections();
+    const bool is_shared = session.checkout.shares_connections();
     if (!is_shared && found != check_result::nothing && found != check_result::no_answer &&
         !pinning.has_state())
         pinning.note_state("session state that a function has left", link.node());
@@ -346,7 +346,7 @@ task<> check_primary(session_state& session, server_link& link)
 /// primary.
 task<> check_suspected_state(session_state& session)
 {
-    auto* const link = session.lease.connection_to(session.pinning.state_node());
+    auto* const link = session.checkout.connection_to(session.pinning.state_node());
     if (!link) co_return;
     auto found = check_result::no_answer;
     if (link->settings_version == session.record.settings.version())
@@ -361,8 +361,8 @@ task<> check_suspected_state(session_state& session)
 /// In session pooling, known state is looked for again only if the answer has been prefetched.
 bool is_check_worthwhile(const session_state& session)
 {
-    if (session.lease.shares_connections()) return true;
-    return !session.lease.is_exclusive && !session.record.tracker.is_pinned_for_certain() &&
+    if (session.checkout.shares_connections()) return true;
+    return !session.checkout.is_exclusive && !session.record.tracker.is_pinned_for_certain() &&
            (!session.pinning.has_state() || !session.work().prefetched.empty());
 }
 
@@ -370,11 +370,12 @@ bool is_check_worthwhile(const session_state& session)
 
 bool is_state_check_due(const session_state& session)
 {
-    auto& lease = session.lease;
-    return session.pinning.is_check_due() && is_check_worthwhile(session) && !lease.links.empty() &&
-           !session.transaction.is_open() && !session.stream.drops_until_sync() &&
+    auto& checkout = session.checkout;
+    return session.pinning.is_check_due() && is_check_worthwhile(session) &&
+           !checkout.links.empty() && !session.transaction.is_open() &&
+           !session.stream.drops_until_sync() &&
            !has_long_statement(session.pinning, session.record) &&
-           std::ranges::all_of(lease.links, [](const auto& link) {
+           std::ranges::all_of(checkout.links, [](const auto& link) {
                return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
            });
 }
@@ -384,7 +385,7 @@ state_prefetch due_state_queries(session_state& session, const server_link& link
     auto& record = session.record;
     const auto& pinning = session.pinning;
     const bool is_wanted =
-        session.lease.shares_connections()
+        session.checkout.shares_connections()
             ? pinning.is_check_due() && !session.effects.ddl_series.is_under_way() &&
                   (pinning.state_kinds() & pinning::anything) != 0
             : link.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
@@ -405,7 +406,7 @@ state_prefetch due_state_queries(session_state& session, const server_link& link
     return due;
 }
 
-void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
+void save_state_rows(session_work& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows)
 {
     using enum listed_settings::source;
@@ -429,7 +430,7 @@ void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
     work.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
 }
 
-bool postpones_state_check(client& client, unit_at_work& work)
+bool postpones_state_check(client& client, session_work& work)
 {
     if (client.cluster().view->leaving >= 0) return false;
     if (!work.deferral_limit)
@@ -438,7 +439,7 @@ bool postpones_state_check(client& client, unit_at_work& work)
     return !work.deferral_limit->has_passed();
 }
 
-bool expects_more_ddl(client& client, unit_at_work& work)
+bool expects_more_ddl(client& client, session_work& work)
 {
     const auto pause = fixed_limits.ddl_pause;
     if (!work.deferral_limit)
@@ -448,14 +449,14 @@ bool expects_more_ddl(client& client, unit_at_work& work)
 
 task<> check_session_state(session_state& session)
 {
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     auto& record = session.record;
     session.pinning.clear_check_request();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
-    if (!lease.shares_connections()) co_return co_await check_suspected_state(session);
+    if (!checkout.shares_connections()) co_return co_await check_suspected_state(session);
     const bool checks_all = (session.pinning.state_kinds() & pinning::anything) != 0;
     // While temporary tables keep the session pinned, the full check is not worth its cost.
-    if (auto* const primary = lease.main_connection();
+    if (auto* const primary = checkout.main_connection();
         primary && checks_all && !session.effects.search_path_may_differ() &&
         is_pinned_by_temp_tables(session.pinning, session.effects)) {
         // The check for catalog changes has just found the temporary tables.
@@ -466,8 +467,8 @@ task<> check_session_state(session_state& session)
     }
     auto worst = check_result::nothing;
     server_link* with_channels = nullptr;
-    for (std::size_t i = 0; i < lease.links.size() && worst < check_result::state; ++i) {
-        auto& link = *lease.links[i];
+    for (std::size_t i = 0; i < checkout.links.size() && worst < check_result::state; ++i) {
+        auto& link = *checkout.links[i];
         if (link.settings_version != record.settings.version()) {
             // Replaying custom settings defines their names, which must be recorded for the
             // connection.
@@ -476,7 +477,7 @@ task<> check_session_state(session_state& session)
         }
         const bool is_untouched = !link.residue.has(residue::pinning_state) &&
                                   !link.residue.has(residue::unknown_state) &&
-                                  link.node() != lease.main_node() &&
+                                  link.node() != checkout.main_node() &&
                                   link.node() != session.pinning.state_node();
         if (is_untouched) continue;
         if (checks_all)
@@ -487,13 +488,13 @@ task<> check_session_state(session_state& session)
     }
     confirm_recorded_state(session);
     if (worst > check_result::channels) co_return;
-    for (std::size_t i = 0; i < lease.links.size(); ++i)
-        co_await discover_custom_settings(session, *lease.links[i]);
+    for (std::size_t i = 0; i < checkout.links.size(); ++i)
+        co_await discover_custom_settings(session, *checkout.links[i]);
     if (with_channels) {
         session.pinning.note_state("LISTEN", with_channels->node());
         if (!co_await share_channels(session, *with_channels)) co_return;
     }
-    for (const auto& each : lease.links) each->residue.remove(residue::pinning_state);
+    for (const auto& each : checkout.links) each->residue.remove(residue::pinning_state);
     session.pinning.unpin();
     session.pinning.forget_state();
     session.effects.confirm_temporary(false);
@@ -502,22 +503,22 @@ task<> check_session_state(session_state& session)
 
 task<> check_standby_state(session_state& session)
 {
-    auto& lease = session.lease;
-    for (auto i = lease.links.size(); i > 0 && !session.transaction.is_open(); --i) {
-        auto& link = *lease.links[i - 1];
+    auto& checkout = session.checkout;
+    for (auto i = checkout.links.size(); i > 0 && !session.transaction.is_open(); --i) {
+        auto& link = *checkout.links[i - 1];
         if (link.residue.has_unknown_standby_state()) co_await check_standby(session, link);
     }
     confirm_recorded_state(session);
 }
 
-task<> check_state_for_request(session_state& session, const unit_route& route)
+task<> check_state_for_request(session_state& session, const request_route& route)
 {
-    auto& lease = session.lease;
-    session.work().way.has_checked_state = true;
+    auto& checkout = session.checkout;
+    session.work().request.has_checked_state = true;
     co_await check_standby_state(session);
     if (session.client.is_over()) co_return;
     if (wants_primary_checked(session, route))
-        co_await check_primary(session, *lease.main_connection());
+        co_await check_primary(session, *checkout.main_connection());
     show_read_pin(session.client, session.record, session.pinning);
     confirm_recorded_state(session);
 }

@@ -19,10 +19,10 @@ bool is_state_check_due(const session_state& session);
 /// In session pooling, returns true until the client has paused for a while or a switchover has
 /// begun. The check only lets the session outlive its connection, so a busy one is spared its cost.
 /// Arms a timer.
-bool postpones_state_check(client& client, unit_at_work& work);
+bool postpones_state_check(client& client, session_work& work);
 /// Returns true for a moment after each request of a restore or migration, which keeps its
 /// connections and so needs one state check for many statements. Arms a timer.
-bool expects_more_ddl(client& client, unit_at_work& work);
+bool expects_more_ddl(client& client, session_work& work);
 /// Queries that answer a session state check ahead of time, in the round trip of the check for
 /// catalog changes.
 struct state_prefetch {
@@ -34,7 +34,7 @@ struct state_prefetch {
 /// Returns no queries unless a session state check will run on `link` after the current request.
 state_prefetch due_state_queries(session_state& session, const server_link& link);
 /// Saves the rows of the prefetched queries for the session state check.
-void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
+void save_state_rows(session_work& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(session_state& session);
@@ -43,6 +43,6 @@ runtime::task<> check_session_state(session_state& session);
 runtime::task<> check_standby_state(session_state& session);
 /// Checks the standbys, and the primary if the current request needs that. If the primary has
 /// unrecorded state, only the primary can answer reads.
-runtime::task<> check_state_for_request(session_state& session, const unit_route& route);
+runtime::task<> check_state_for_request(session_state& session, const request_route& route);
 
 }  // namespace pgtorii::core

@@ -47,7 +47,7 @@ task<bool> replay_in_one_batch(session_state& session, server_link& link,
     const bool is_idle = link.status == 'I';
     const auto defining = is_idle ? link.custom_names.statement_for(names) : std::string{};
     const bool asks_isolation = is_idle && link.isolation == link_isolation::unknown &&
-                                link.node() != session.lease.main_node();
+                                link.node() != session.checkout.main_node();
     link.is_corked = true;
     for (const auto& each : statements) send_internal_query(home, link, each);
     if (lacks_application_name_after(session.client, link, statements))

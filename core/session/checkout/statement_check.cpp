@@ -45,7 +45,7 @@ runtime::task<bool> check_sql_statements(session_state& session, server_link& li
     if (!result || answer.size() != names.size()) co_return false;
     for (std::size_t i = 0; i < names.size(); ++i) {
         if (answer[i] == 'f')
-            forget_statements(session.record, session.lease, session.work(), link, names[i]);
+            forget_statements(session.record, session.checkout, session.work(), link, names[i]);
     }
     co_return true;
 }

@@ -21,9 +21,9 @@ namespace {
 using statement_id_list = std::vector<std::uint64_t>;
 
 /// Returns true if the request also has a Describe for the statement of this Bind.
-bool is_described_in_request(const unit_at_work& work, const request_message& bind)
+bool is_described_in_request(const session_work& work, const request_message& bind)
 {
-    return std::ranges::any_of(work.items, [&bind](const request_message& item) {
+    return std::ranges::any_of(work.request.items, [&bind](const request_message& item) {
         return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
     });
 }
@@ -31,11 +31,11 @@ bool is_described_in_request(const unit_at_work& work, const request_message& bi
 /// Returns a statement of the request whose result type on `link` may differ from the description
 /// that the client received, or null. `renewed` lists the statements already prepared again for
 /// this request.
-const prepared_statement* find_changed_result_type(const unit_at_work& work,
+const prepared_statement* find_changed_result_type(const session_work& work,
                                                    const server_link& link,
                                                    const statement_id_list& renewed)
 {
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
         const auto entry = link.statements.find(item.statement->link_name());
         if (entry == link.statements.end() || entry->second.shape == item.statement->shape)
@@ -53,11 +53,11 @@ const prepared_statement* find_changed_result_type(const unit_at_work& work,
 /// described statement that `link` lacks, because preparing it again may change its result type,
 /// unless it is one of `failed`.
 const prepared_statement* find_unverified_result_type(session_record& record,
-                                                      const unit_at_work& work, server_link& link,
+                                                      const session_work& work, server_link& link,
                                                       const statement_id_list& renewed = {},
                                                       const statement_id_list& failed = {})
 {
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
         if (item.statement->is_sql || item.statement->is_cut ||
             work.names.made(item.statement->name) ||
@@ -75,7 +75,7 @@ const prepared_statement* find_unverified_result_type(session_record& record,
 /// the client the results of other statements before the error.
 bool may_fail_in_request(session_state& session, const prepared_statement& statement)
 {
-    const auto& items = session.work().items;
+    const auto& items = session.work().request.items;
     const auto first = std::ranges::find_if(items, [&statement](const request_message& item) {
         return item.type == 'E' || (item.statement && item.statement->id == statement.id);
     });
@@ -126,8 +126,9 @@ void prepare_and_describe(session_state& session, server_link& link,
 /// string.
 std::string recovery_for(session_state& session, server_link& link)
 {
-    const auto& facts = session.work().facts;
-    if (link.status != 'E' || !facts || !facts->is_multi() || !session.work().items.empty() ||
+    const auto& facts = session.work().request.facts;
+    if (link.status != 'E' || !facts || !facts->is_multi() ||
+        !session.work().request.items.empty() ||
         !lacks_statements(session.record, session.work(), link))
         return {};
     const auto& first = facts->first();
@@ -163,7 +164,7 @@ bool executes(const routing::query_facts& text, const std::string& name)
 task<bool> prepare_missing(session_state& session, server_link& link)
 {
     auto& client = session.client;
-    const auto facts = session.work().facts;
+    const auto facts = session.work().request.facts;
     const bool is_single = facts && !facts->is_multi();
     const bool is_execute = is_single && facts->first().kind == statement_kind::execute;
     const bool only_names = is_single && needs_only_name(*facts);
@@ -221,7 +222,7 @@ task<bool> replay_statements(session_state& session, server_link& link)
         const auto has_recovered = co_await run_internal(session, link, recovery);
         session.work().internal.report_parameters(false);
         if (!has_recovered) co_return true;
-        if (const auto& first = session.work().facts->first(); ends_transaction(first))
+        if (const auto& first = session.work().request.facts->first(); ends_transaction(first))
             session.record.settings.rolled_back();
         else
             session.record.settings.completed(first, recovery, true);
@@ -240,7 +241,7 @@ task<bool> describe_sql_statements(session_state& session)
     const auto statements = session.record.prepared.take_undescribed();
     // The connection that ran PREPARE is still held, and has the types that it chose.
     for (const auto& statement : statements) {
-        const auto& links = session.lease.links;
+        const auto& links = session.checkout.links;
         const auto holder = std::ranges::find_if(links, [&statement](const auto& link) {
             const auto entry = link->statements.find(statement->name);
             return !link->is_broken() && entry != link->statements.end() &&
@@ -256,15 +257,16 @@ task<bool> describe_sql_statements(session_state& session)
     co_return true;
 }
 
-bool must_check_result_type(session_state& session, const unit& request, server_link& link)
+bool must_check_result_type(session_state& session, const request_framing& framing,
+                            server_link& link)
 {
-    if (request.type != unit::kind::extended) return false;
+    if (framing.type != request_framing::kind::extended) return false;
     const auto is_from_elsewhere = [&link](const request_message& item) {
         return item.type == 'B' && item.statement && item.statement->shape != 0 &&
                item.statement->described_on != link.connected_at;
     };
-    return (session.lease.shares_connections() ||
-            std::ranges::any_of(session.work().items, is_from_elsewhere)) &&
+    return (session.checkout.shares_connections() ||
+            std::ranges::any_of(session.work().request.items, is_from_elsewhere)) &&
            session.transaction.status() != 'E' &&
            find_unverified_result_type(session.record, session.work(), link) != nullptr;
 }

@@ -14,7 +14,8 @@ runtime::task<bool> replay_statements(session_state& session, server_link& link)
 /// transaction is open, which an error of the Describe would abort. Always returns true.
 runtime::task<bool> describe_sql_statements(session_state& session);
 /// Returns true if the client relies on an earlier description of a result, unverified on `link`.
-bool must_check_result_type(session_state& session, const unit& request, server_link& link);
+bool must_check_result_type(session_state& session, const request_framing& framing,
+                            server_link& link);
 /// Prepares and describes the statements whose result type is unverified. Returns false if that
 /// fails or a result type has changed; the client then has the error that PostgreSQL would give.
 /// The caller must check whether the connection was lost.

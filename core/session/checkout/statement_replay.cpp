@@ -213,7 +213,7 @@ bool lacks_statement(session_record& record, server_link& link, const prepared_s
     return false;
 }
 
-bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link)
+bool lacks_statements(session_record& record, const session_work& work, server_link& link)
 {
     return std::ranges::any_of(work.needed_statements, [&](const prepared_ptr& each) {
         return lacks_statement(record, link, *each, each->name);
@@ -241,7 +241,7 @@ settings_switch settings_switch_for(session_record& record, const transaction& t
     // After a change of search_path, PostgreSQL would parse the text again under the current
     // settings.
     if (wanted.search_path != record.settings.search_path_now()) return {};
-    if (!routing::is_unlikely(link.residue.doubt()))
+    if (!routing::is_unlikely(link.residue.uncertainty()))
         return switch_with_saved_values(current, wanted.text_settings, transaction.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
@@ -271,11 +271,11 @@ void replay_in_request(session_home& home, session_record& record, const transac
     link.note_brought(wanted.name);
 }
 
-void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
+void close_stale_names(session_home& home, const session_record& record, const session_work& work,
                        server_link& link)
 {
     bool is_closed = false;
-    for (const auto& each : work.facts->statements) {
+    for (const auto& each : work.request.facts->statements) {
         if (!names_prepared_statement(each.kind)) continue;
         if (record.prepared.find(each.name) || !link.statements.contains(each.name)) continue;
         internal_messages{home, link}.drop_statement(each.name).send();
@@ -314,8 +314,8 @@ bool prepare_for_message(session_state& session, server_link& link, const reques
         // before its Bind.
         const bool uses_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
         if (!uses_portal) {
-            for (const auto& name :
-                 foreign_statements(session.record, session.lease, session.work(), link, *facts)) {
+            for (const auto& name : foreign_statements(session.record, session.checkout,
+                                                       session.work(), link, *facts)) {
                 write_before();
                 internal_messages{session.home(), link}.drop_statement(name).send();
             }
@@ -331,7 +331,7 @@ bool prepare_for_message(session_state& session, server_link& link, const reques
             internal_messages out{session.home(), link, consumer::lost_commit};
             out.run("ROLLBACK").run("pgtorii: the transaction of this COMMIT was lost").send();
         }
-        if (item.type == 'E' && link.node() == session.lease.main_node() &&
+        if (item.type == 'E' && link.node() == session.checkout.main_node() &&
             needs_earlier_snapshot(session.record, session.transaction, *facts)) {
             write_before();
             take_snapshot_in_request(session.home(), link);

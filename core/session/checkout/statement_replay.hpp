@@ -23,7 +23,7 @@ inline bool needs_only_name(const routing::query_facts& facts)
 bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
                      const std::string& name);
 /// Returns true if `link` lacks a statement that the current request names.
-bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link);
+bool lacks_statements(session_record& record, const session_work& work, server_link& link);
 /// Returns true if the request reads pg_prepared_statements and a statement is missing. All are
 /// then prepared again, so that they appear in the order of their creation.
 bool must_replay_all(session_record& record, server_link& link,
@@ -40,7 +40,7 @@ void add_preparation(internal_messages& out, const prepared_statement& wanted,
 void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
                        server_link& link, const prepared_statement& wanted);
 /// Closes the statements on `link` whose names a Query uses but the session does not know.
-void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
+void close_stale_names(session_home& home, const session_record& record, const session_work& work,
                        server_link& link);
 /// Closes the statements that the session has dropped, before a request. The Close messages join an
 /// extended request; before a Query they need their own Sync.

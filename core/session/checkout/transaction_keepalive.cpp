@@ -27,7 +27,7 @@ bool needs_keepalive(const session_home& home, const session_record& record,
 server_link* waiting_primary(session_state& session)
 {
     if (session.transaction.status() == 'I' || session.transaction.is_lost()) return nullptr;
-    auto* const link = session.lease.main_connection();
+    auto* const link = session.checkout.main_connection();
     return link && has_sent_begin(*link) && !link->residue.has(residue::lost) &&
                    link->residue.accepts_messages()
                ? link
@@ -51,14 +51,14 @@ void suspend_idle_timeout(session_state& session)
         begin_during_read(session);
     } else if (!work.deferral_limit) {
         home.loop.arm(work.deferral_limit.emplace(session.client.events, event_deferred),
-                      interval_for(session.record, session.lease.main_connection()));
+                      interval_for(session.record, session.checkout.main_connection()));
     }
     if (!work.deferral_limit || work.deferral_limit->has_passed()) stop_timeout(session);
 }
 
 void suspend_short_timeout(session_state& session)
 {
-    if (interval_for(session.record, session.lease.main_connection()).count() == 0 &&
+    if (interval_for(session.record, session.checkout.main_connection()).count() == 0 &&
         !session.transaction.is_in_request())
         stop_timeout(session);
 }
@@ -73,7 +73,7 @@ void restart_idle_timeout(session_state& session)
     // A client that has left may have sent only a part of a message, which nothing must follow.
     if (session.transaction.is_in_request() || session.client.is_over()) return;
     auto& home = session.home();
-    auto* const primary = session.lease.main_connection();
+    auto* const primary = session.checkout.main_connection();
     const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);
     if (!primary || (!was_suspended && !needs_keepalive(home, session.record, *primary))) return;
     const bool is_idle = session.transaction.status() == 'I' && primary->is_at_rest();

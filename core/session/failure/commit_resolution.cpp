@@ -134,8 +134,8 @@ task<bool> complete_request(session_state& session, server_link& link,
         add_pending_reply(reply, link.ledger);
         if (!apply_replies(session, link, reply.bytes())) co_return false;
     }
-    if (session.work().now.awaits_catalog_check()) {
-        session.work().now.begin_catalog_check();
+    if (session.work().progress.awaits_catalog_check()) {
+        session.work().progress.begin_catalog_check();
         session.cluster().note_possible_ddl(session.client.catalog());
         session.home().replies.ready_for_query('I');
         session.client.send_replies();
@@ -147,20 +147,20 @@ task<commit_finding> resolve_on_primary(session_state& session, primary_run befo
                                         protocol::reply_ledger pending_replies)
 {
     auto& client = session.client;
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     const scoped_timeout timeout{client, client.settings->failover_hold_timeout};
     commit_finding found{commit_outcome::in_progress,
                          "No primary server was available before the wait ended."};
     while (found.outcome == commit_outcome::in_progress) {
-        if (!co_await lease.wait_for_primary(clock::time_point::max())) break;
+        if (!co_await checkout.wait_for_primary(clock::time_point::max())) break;
         // A new connection has no role or setting of any session.
         const int node = session.cluster().view->primary;
-        if (auto* const old = lease.connection_to(node))
-            drop_connection(client, lease, session.work(), *old);
-        (void)co_await lease.obtain(node, true, true);
-        auto* const link = lease.connection_to(node);
+        if (auto* const old = checkout.connection_to(node))
+            drop_connection(client, checkout, session.work(), *old);
+        (void)co_await checkout.obtain(node, true, true);
+        auto* const link = checkout.connection_to(node);
         if (!link) {
-            lease.avoid(node);
+            checkout.avoid(node);
             continue;
         }
         while (found.outcome == commit_outcome::in_progress && !link->is_broken() &&
@@ -172,8 +172,8 @@ task<commit_finding> resolve_on_primary(session_state& session, primary_run befo
         if (found.outcome == commit_outcome::committed &&
             !co_await complete_request(session, *link, pending_replies))
             client.is_gone = true;
-        lease.cancel(*link);  // a wait for standbys would continue after the close
-        drop_connection(client, lease, session.work(), *link);
+        checkout.cancel(*link);  // a wait for standbys would continue after the close
+        drop_connection(client, checkout, session.work(), *link);
     }
     client.wants_cancel = false;
     if (found.outcome == commit_outcome::in_progress) found.outcome = commit_outcome::unknown;
@@ -194,7 +194,7 @@ lost_commit::lost_commit(const server_link& link, clock::time_point lost_at)
 task<commit_finding> resolve_commit(session_state& session, lost_commit lost)
 {
     const auto& work = session.work();
-    const bool has_completed = work.now.has_ended_transaction;
+    const bool has_completed = work.progress.has_ended_transaction;
     commit_finding found{.reason = "resolve_commits was not available on this connection."};
     if (lost.run) {
         if (const auto known = work.commit.judge_loss(lost.pending_replies.awaits_sync()))

@@ -29,7 +29,7 @@ void forget_transaction(session_state& session)
     session.record.tracker.lost_transaction();
     session.record.settings.rolled_back();
     session.work().portals.close_all();
-    for (const auto& each : session.lease.links) {
+    for (const auto& each : session.checkout.links) {
         if (each->residue.has(residue::read_transaction))
             roll_back_on_standby(session.home(), *each);
     }
@@ -43,9 +43,9 @@ void forget_transaction(session_state& session)
 /// cannot commit.
 task<bool> fail_transaction(session_state& session)
 {
-    auto* const primary = session.lease.main_connection();
+    auto* const primary = session.checkout.main_connection();
     if (!primary) co_return true;
-    if (session.work().now.take_failure_on_main() && session.transaction.status() == 'I') {
+    if (session.work().progress.take_failure_on_main() && session.transaction.status() == 'I') {
         // The error was already provoked before the Sync. ReadyForQuery shows whether the request
         // had a BEGIN.
         (void)co_await finish_internal(session, *primary);
@@ -65,9 +65,9 @@ task<bool> fail_transaction(session_state& session)
 /// Returns true if the client has received all replies and expects none, so that an error would be
 /// unsolicited.
 bool is_answered_already(const client& client, const client_stream& stream,
-                         const unit_at_work& work, const server_link& link)
+                         const session_work& work, const server_link& link)
 {
-    return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&
+    return work.progress.is_open_ended() && stream.streaming_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.ledger.is_settled() &&
            client.input.bytes().empty() && !client.socket.is_readable();
 }
@@ -77,25 +77,25 @@ void end_lost_request(session_state& session, const loss_situation& situation,
                       const protocol::pg_error& error)
 {
     auto& work = session.work();
-    const bool may_be_done = work.now.is_query() && loss_of(situation) == loss::rolled_back;
+    const bool may_be_done = work.progress.is_query() && loss_of(situation) == loss::rolled_back;
     const auto* const end = may_be_done ? transaction_end_of_query(work) : nullptr;
     if (end && end->kind == statement_kind::rollback)
         session.home().replies.command_complete("ROLLBACK");
-    else if (!work.now.has_failed())
+    else if (!work.progress.has_failed())
         session.client.add_error(error);
     session.client.send_replies();
-    work.now.fail();
+    work.progress.fail();
     roll_back_open_segments(session);
 }
 
 /// Returns true if the request has a SET or the like. Later statements must not run without it.
-bool is_changing_settings(const unit_at_work& work)
+bool is_changing_settings(const session_work& work)
 {
     const auto changes = [](const routing::query_facts_ptr& facts) {
         return facts && std::ranges::any_of(facts->statements, changes_session);
     };
-    if (work.now.is_query()) return changes(work.facts);
-    return std::ranges::any_of(work.items, [&changes](const request_message& item) {
+    if (work.progress.is_query()) return changes(work.request.facts);
+    return std::ranges::any_of(work.request.items, [&changes](const request_message& item) {
         return item.type == 'E' && item.statement && changes(item.statement->facts);
     });
 }
@@ -105,16 +105,16 @@ void discard_rest_of_request(session_state& session)
 {
     auto& work = session.work();
     session.stream.drop_rest();
-    const bool has_rest = work.now.stop_sending();
-    if (has_rest && !work.now.is_query()) return session.stream.drop_until_sync();
+    const bool has_rest = work.progress.stop_sending();
+    if (has_rest && !work.progress.is_query()) return session.stream.drop_until_sync();
     send_ready(session);
 }
 
-task<bool> wait_until_gone(client& client, lease& lease, int node, clock::duration limit)
+task<bool> wait_until_gone(client& client, checkout& checkout, int node, clock::duration limit)
 {
     const auto is_down = [&, node] {
         const auto& view = *client.cluster().view;
-        return !view.is_valid(node) || lease.rejects_connections(node) ||
+        return !view.is_valid(node) || checkout.rejects_connections(node) ||
                view.nodes[static_cast<std::size_t>(node)].is_doubtful;
     };
     co_return co_await client.wait_until(is_down, {.limit = limit, .watches_view = true}) ==
@@ -123,24 +123,24 @@ task<bool> wait_until_gone(client& client, lease& lease, int node, clock::durati
 
 }  // namespace
 
-task<bool> is_gone(client& client, lease& lease, int node)
+task<bool> is_gone(client& client, checkout& checkout, int node)
 {
     client.cluster().request_health_check(node);
-    co_return co_await wait_until_gone(client, lease, node, node_status_wait);
+    co_return co_await wait_until_gone(client, checkout, node, node_status_wait);
 }
 
-task<bool> is_gone_after_probe(client& client, lease& lease, int node)
+task<bool> is_gone_after_probe(client& client, checkout& checkout, int node)
 {
     constexpr std::chrono::seconds limit{5};
     constexpr std::chrono::milliseconds poll_interval{20};
     const auto since = client.home.loop.now();
-    if (co_await is_gone(client, lease, node)) co_return true;
+    if (co_await is_gone(client, checkout, node)) co_return true;
     std::optional<bool> was_absent;
     while (!was_absent.has_value() && !client.is_over() && client.home.loop.now() - since < limit) {
         // Wait once more after the health check, because its result may not have reached this
         // thread yet.
         was_absent = client.cluster().was_absent(node, since);
-        if (co_await wait_until_gone(client, lease, node, poll_interval)) co_return true;
+        if (co_await wait_until_gone(client, checkout, node, poll_interval)) co_return true;
     }
     co_return was_absent.value_or(false);
 }
@@ -148,7 +148,7 @@ task<bool> is_gone_after_probe(client& client, lease& lease, int node)
 bool ends_for_new_primary(session_state& session, int node)
 {
     const int former = session.pinning.state_node();
-    if (former < 0 || node < 0 || node == former || node != session.lease.main_node() ||
+    if (former < 0 || node < 0 || node == former || node != session.checkout.main_node() ||
         !has_unmovable_state(session)) [[likely]]
         return false;
     session.client.send_fatal(
@@ -173,7 +173,7 @@ void lose_idle_transaction(session_state& session, server_link& link)
     const int node = link.node();
     const bool moves = may_move_transaction(session) && !link.ledger.is_skipping() &&
                        !session.record.tracker.unit_is_at_work();
-    drop_connection(session.client, session.lease, session.work(), link);
+    drop_connection(session.client, session.checkout, session.work(), link);
     if (moves)
         displace_transaction(session, node);
     else
@@ -184,19 +184,19 @@ task<bool> ensure_transaction_failed(session_state& session)
 {
     // The primary has neither the transaction nor the settings that it would begin with, and needs
     // neither.
-    if (const auto* const unused = session.lease.main_connection();
+    if (const auto* const unused = session.checkout.main_connection();
         unused && session.transaction.is_deferred() &&
-        lacks_settings(session.record, session.lease, *unused)) {
+        lacks_settings(session.record, session.checkout, *unused)) {
         lose_transaction(session);
         (void)session.transaction.take_end();
         co_return true;
     }
     if (co_await fail_transaction(session)) co_return true;
-    auto* const primary = session.lease.main_connection();
+    auto* const primary = session.checkout.main_connection();
     if (session.client.is_over() || session.transaction.status() == 'I' ||
         has_unmovable_state(session) || !primary || !primary->is_broken())
         co_return false;
-    drop_connection(session.client, session.lease, session.work(), *primary);
+    drop_connection(session.client, session.checkout, session.work(), *primary);
     lose_transaction(session);
     co_return true;
 }
@@ -205,7 +205,7 @@ task<> fail_after_local_error(session_state& session)
 {
     if (session.transaction.status() != 'T' || session.transaction.is_lost()) co_return;
     // The transaction must not move to the next primary as if nothing had failed.
-    if (!session.lease.main_connection()) co_return lose_transaction(session);
+    if (!session.checkout.main_connection()) co_return lose_transaction(session);
     if (co_await ensure_transaction_failed(session)) {
         if (!session.transaction.is_lost()) session.record.tracker.ready('E');
     } else {
@@ -213,9 +213,9 @@ task<> fail_after_local_error(session_state& session)
     }
 }
 
-const routing::statement_facts* transaction_end_of_query(const unit_at_work& work)
+const routing::statement_facts* transaction_end_of_query(const session_work& work)
 {
-    const auto& facts = work.facts;
+    const auto& facts = work.request.facts;
     if (!facts || !facts->is_parsed || facts->is_multi()) return nullptr;
     const auto& first = facts->first();
     return ends_transaction(first) && !first.chain ? &first : nullptr;
@@ -230,7 +230,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
     const int node = link.node();
     // Use the primary from the start of the request, because it may be marked as down by now.
     const int main = transaction.writing_node();
-    const bool is_main = session.lease.is_exclusive || node == main;
+    const bool is_main = session.checkout.is_exclusive || node == main;
     const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
     const bool was_joined = link.residue.has(residue::read_transaction) && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
@@ -245,13 +245,13 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
     if (!server_error) {
         session.cluster().request_health_check(node);
     } else if (is_main) {
-        is_terminated_by_admin = !co_await is_gone_after_probe(client, session.lease, node);
+        is_terminated_by_admin = !co_await is_gone_after_probe(client, session.checkout, node);
         if (client.is_over()) co_return false;
     }
     // The warning about a canceled wait for synchronous replication proves a commit, even of a
     // statement that was taken for a read.
     const bool has_committed =
-        std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
+        std::exchange(work.progress.commit_wait, {}).strongest() == commit_wait::sign::warning;
     loss_situation situation{.is_main = is_main,
                              .has_unmovable_state = has_unmovable_state(session),
                              .loses_setting = transaction.status() == 'I' && !is_open &&
@@ -266,17 +266,17 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
             ends ? work.pipeline->has_writes() : is_open && work.pipeline->commits_block();
     // The last statement may have committed, and the session's later reads must see it.
     if (is_main && transaction.take_write()) session.causal.publish(work.written);
-    const auto state_lost = state_lost_error(session.lease, session.pinning, node);
+    const auto state_lost = state_lost_error(session.checkout, session.pinning, node);
     if (!ends && is_answered_already(client, session.stream, work, link)) {
         // The loss of a transaction block is reported at the next statement. Work outside a block
         // has been rolled back, which must be reported before anything else runs.
         if (is_open || !tracker.unit_is_at_work()) {
-            work.now.stop_sending();
-            work.now.has_commit_mark = false;
+            work.progress.stop_sending();
+            work.progress.has_commit_mark = false;
             if (is_open) {
                 lose_idle_transaction(session, link);
             } else {
-                drop_connection(client, session.lease, work, link);
+                drop_connection(client, session.checkout, work, link);
                 forget_transaction(session);
             }
             co_return true;
@@ -289,10 +289,10 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
         if (client.is_over()) co_return false;
     }
     lost_commit lost{link, lost_at};
-    drop_connection(client, session.lease, work, link);
+    drop_connection(client, session.checkout, work, link);
     if (is_cut) co_return false;  // an error cannot follow a partly forwarded message
     if (is_main && tracker.unit_may_commit() && work.commit.is_enabled() &&
-        !work.now.has_failed()) {
+        !work.progress.has_failed()) {
         const auto found = co_await resolve_commit(session, std::move(lost));
         if (is_session_over(session)) co_return false;
         if (found.outcome == commit_outcome::committed) {
@@ -318,8 +318,8 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
     }
     end_lost_request(session, situation, error);
     if (was_joined) {
-        work.now.hold_ready_for_abort();
-        if (work.now.stop_sending()) session.stream.drop_until_sync();
+        work.progress.hold_ready_for_abort();
+        if (work.progress.stop_sending()) session.stream.drop_until_sync();
         co_return true;
     }
     if (is_open)
@@ -330,11 +330,11 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
     co_return true;
 }
 
-const routing::statement_facts* transaction_end_of_request(const unit_at_work& work)
+const routing::statement_facts* transaction_end_of_request(const session_work& work)
 {
-    if (work.items.empty()) return transaction_end_of_query(work);
-    if (std::ranges::count(work.items, 'E', &request_message::type) != 1) return nullptr;
-    const auto& run = std::ranges::find(work.items, 'E', &request_message::type)->statement;
+    if (work.request.items.empty()) return transaction_end_of_query(work);
+    if (std::ranges::count(work.request.items, 'E', &request_message::type) != 1) return nullptr;
+    const auto& run = std::ranges::find(work.request.items, 'E', &request_message::type)->statement;
     const auto* const facts = run && run->facts ? &run->facts->first() : nullptr;
     return facts && ends_transaction(*facts) && !facts->chain ? facts : nullptr;
 }

@@ -25,10 +25,10 @@ inline bool commits(const routing::statement_facts& facts)
 }
 /// Waits briefly, and returns true if the node fails its health check or rejects connections. The
 /// error alone is ambiguous, because a shutdown and pg_terminate_backend() send the same one.
-runtime::task<bool> is_gone(client& client, lease& lease, int node);
+runtime::task<bool> is_gone(client& client, checkout& checkout, int node);
 /// Like is_gone(), but also waits for a slow probe, because the answer decides whether a request
 /// or a session survives. A busy server that shuts down takes long to reject a connection.
-runtime::task<bool> is_gone_after_probe(client& client, lease& lease, int node);
+runtime::task<bool> is_gone_after_probe(client& client, checkout& checkout, int node);
 /// Ends the session, and returns true, if `node` is the primary but the session may have state on a
 /// former one. Going on without that state would give wrong answers.
 bool ends_for_new_primary(session_state& session, int node);
@@ -44,10 +44,10 @@ runtime::task<bool> ensure_transaction_failed(session_state& session);
 /// Fails the transaction after an error from pgtorii, as an error from a server would.
 runtime::task<> fail_after_local_error(session_state& session);
 /// Returns the current statement if it is alone in its text and only ends a transaction, or null.
-const routing::statement_facts* transaction_end_of_query(const unit_at_work& work);
+const routing::statement_facts* transaction_end_of_query(const session_work& work);
 /// Returns the request's only statement, in either protocol, if it ends a transaction without AND
 /// CHAIN. Otherwise returns null.
-const routing::statement_facts* transaction_end_of_request(const unit_at_work& work);
+const routing::statement_facts* transaction_end_of_request(const session_work& work);
 /// Reports the loss of the request's connection to the client. Returns false if the session is
 /// over.
 runtime::task<bool> handle_connection_loss(session_state& session, server_link& link);

@@ -21,7 +21,7 @@ bool may_move_transaction(const session_state& session)
                                         node < nodes.size() && !nodes[node].has_strict_isolation);
     return may_be_read_committed && !tracker.modes().has_snapshot && !work.portals.has_named() &&
            !session.pinning.is_pinned() && !has_unmovable_state(session) &&
-           !has_unknown_state(session.lease, session.effects) &&
+           !has_unknown_state(session.checkout, session.effects) &&
            session.record.settings.is_certain();
 }
 
@@ -29,13 +29,13 @@ void drop_at_checkout(session_state& session, server_link& link)
 {
     if (session.transaction.status() != 'I' && !may_move_transaction(session))
         session.work().reads.note_effect();
-    drop_connection(session.client, session.lease, session.work(), link);
+    drop_connection(session.client, session.checkout, session.work(), link);
 }
 
 void displace_transaction(session_state& session, int node)
 {
     // One of the standbys may be the next primary.
-    for (const auto& each : session.lease.links) {
+    for (const auto& each : session.checkout.links) {
         if (!each->residue.has(residue::read_transaction)) continue;
         roll_back_on_standby(session.home(), *each);
         session.work().portals.lose({.node = each->node()});

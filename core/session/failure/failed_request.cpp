@@ -26,54 +26,54 @@ const protocol::pg_error shutting_down_in_doubt{
 
 /// After pg_terminate_backend(), PostgreSQL always sends 57P01. resolve_commits still promises
 /// 08007 for an unknown outcome.
-bool is_terminated_by_sql(const unit_at_work& work)
+bool is_terminated_by_sql(const session_work& work)
 {
     return work.process_ids && work.process_ids->is_terminated && !work.commit.is_enabled();
 }
 
 }  // namespace
 
-void skip_request(session_state& session, const unit& request)
+void skip_request(session_state& session, const request_framing& framing)
 {
     auto& work = session.work();
     auto& client = session.client;
     // Close cannot fail on a server, so the client takes the error for that of the Query behind it.
-    const bool has_query =
-        request.type == unit::kind::query || is_close_before_query(client.input.bytes(), request);
-    const auto closes = request.type == unit::kind::query ? 0 : request.bytes;
+    const bool has_query = framing.type == request_framing::kind::query ||
+                           is_close_before_query(client.input.bytes(), framing);
+    const auto closes = framing.type == request_framing::kind::query ? 0 : framing.bytes;
     const auto total =
         has_query ? closes + protocol::peek_header(client.input.bytes().subspan(closes))->total()
-                  : request.bytes;
+                  : framing.bytes;
     if (!client.last_sqlstate().empty()) record_refusal(client, session.record);
     // As on a server, the unnamed statement does not survive a Query or a Parse that has failed.
     const bool replaces_statement =
-        has_query || std::ranges::any_of(work.items, [](const request_message& item) {
+        has_query || std::ranges::any_of(work.request.items, [](const request_message& item) {
             return item.type == 'P' && item.name_bytes == 0;
         });
     if (replaces_statement && !client.last_sqlstate().empty())
         session.record.prepared.remove(std::string{});
     work.portals.close({});
-    client.input.consume(request.bytes);
+    client.input.consume(framing.bytes);
     // After an error a function call, too, is dropped up to the Sync.
-    const bool ends_by_call = request.type == unit::kind::extended && !work.items.empty() &&
-                              work.items.back().type == 'F';
-    if (!has_query && (!request.has_end || ends_by_call)) {
+    const bool ends_by_call = framing.type == request_framing::kind::extended &&
+                              !work.request.items.empty() && work.request.items.back().type == 'F';
+    if (!has_query && (!framing.has_end || ends_by_call)) {
         session.stream.drop_until_sync();
         return;
     }
-    session.stream.drop(total - request.bytes);
+    session.stream.drop(total - framing.bytes);
     send_ready(session);
 }
 
 void end_request_elsewhere(session_state& session, const server_link* at)
 {
-    for (const auto& each : session.lease.links) {
+    for (const auto& each : session.checkout.links) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
         internal_messages out{session.home(), *each};
-        if (session.work().now.has_failed() && !each->ledger.is_skipping()) {
-            if (at && each.get() == session.lease.main_connection() &&
+        if (session.work().progress.has_failed() && !each->ledger.is_skipping()) {
+            if (at && each.get() == session.checkout.main_connection() &&
                 session.transaction.status() == 'I')
-                session.work().now.fail_on_main();
+                session.work().progress.fail_on_main();
             out.parse({}, "pgtorii: another part of this request has failed");
             each->statements.erase(std::string{});
         }
@@ -87,13 +87,14 @@ void roll_back_open_segments(session_state& session)
         end_request_elsewhere(session, nullptr);
         return;
     }
-    if (const auto* const primary = session.lease.main_connection();
+    if (const auto* const primary = session.checkout.main_connection();
         primary && primary->ledger.awaits_sync() && has_unmovable_state(session)) {
         session.client.send_fatal(
-            state_lost_error(session.lease, session.pinning, primary->node()));
+            state_lost_error(session.checkout, session.pinning, primary->node()));
         session.client.is_ending = true;
     }
-    std::erase_if(session.lease.links, [](const auto& each) { return each->ledger.awaits_sync(); });
+    std::erase_if(session.checkout.links,
+                  [](const auto& each) { return each->ledger.awaits_sync(); });
     session.record.settings.rolled_back();
     session.record.tracker.lost_transaction();
     session.work().portals.close_all();
@@ -102,10 +103,10 @@ void roll_back_open_segments(session_state& session)
 void abandon_request(session_state& session)
 {
     auto& work = session.work();
-    work.now.fail();
+    work.progress.fail();
     roll_back_open_segments(session);
-    work.now.stop_sending();
-    work.now.has_commit_mark = false;
+    work.progress.stop_sending();
+    work.progress.has_commit_mark = false;
     session.stream.drop_until_sync();
 }
 
@@ -131,19 +132,20 @@ bool refuses_statements(client& client, const session_record& record)
                    statement_memory::total_bytes(), record.prepared.memory());
 }
 
-protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
+protocol::pg_error state_lost_error(const checkout& checkout, const pinning& pinning, int node)
 {
     const auto state = pinning.state_description();
     return {.sqlstate = "57P01",
             .message = fmt::format("connection to server {} was lost", node),
-            .detail = lease.is_exclusive ? "The client had authenticated directly with that server."
-                                         : fmt::format("Session state on that server was lost: {}.",
-                                                       state.empty() ? "settings" : state)};
+            .detail = checkout.is_exclusive
+                          ? "The client had authenticated directly with that server."
+                          : fmt::format("Session state on that server was lost: {}.",
+                                        state.empty() ? "settings" : state)};
 }
 
 void report_shutdown(session_state& session)
 {
-    if (session.lease.has_partial_reply()) return;
+    if (session.checkout.has_partial_reply()) return;
     const bool has_queued_writes =
         has_queued(session.work()) && session.work().pipeline->has_writes();
     const bool is_in_doubt = (session.record.tracker.unit_may_commit() || has_queued_writes) &&
@@ -154,15 +156,15 @@ void report_shutdown(session_state& session)
     session.client.send_fatal(error);
 }
 
-request_outcome refuse_request(session_state& session, const unit& request)
+request_outcome refuse_request(session_state& session, const request_framing& framing)
 {
     auto& client = session.client;
-    end_for_refused_query(session, request);
+    end_for_refused_query(session, framing);
     bool is_over = is_session_over(session);
     if (!is_over && session.transaction.status() == 'I') {
         // The request's writes may already be announced in memcached.
         end_writes(client, session.effects, session.caching);
-        is_over = !answer_refusal(session, request, client.unread());
+        is_over = !answer_refusal(session, framing, client.unread());
     } else {
         client.send_refusal();
     }
@@ -170,7 +172,7 @@ request_outcome refuse_request(session_state& session, const unit& request)
         record_refusal(client, session.record);
         return request_outcome::session_ended;
     }
-    skip_request(session, request);
+    skip_request(session, framing);
     return unless_session_ended(session, request_outcome::refused);
 }
 

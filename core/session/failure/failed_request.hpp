@@ -8,7 +8,7 @@ namespace pgtorii::core {
 // Ends requests that cannot be served completely.
 
 /// Drops an unsent request. The client has received the error.
-void skip_request(session_state& session, const unit& request);
+void skip_request(session_state& session, const request_framing& framing);
 /// Sends a Sync to the other connections that have served parts of the request. If a part has
 /// failed, first provokes an error there, so that all servers roll back.
 void end_request_elsewhere(session_state& session, const server_link* at);
@@ -22,7 +22,7 @@ void abandon_request(session_state& session);
 /// exhaust the memory of all. Returns true if the client has received a FATAL error.
 bool refuses_statements(client& client, const session_record& record);
 /// Returns the error for lost session state, which the client would otherwise not notice.
-protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
+protocol::pg_error state_lost_error(const checkout& checkout, const pinning& pinning, int node);
 /// Sends the FATAL error of a shutdown, unless a message to the client is incomplete.
 void report_shutdown(session_state& session);
 /// Returns whether the session is over. A client that pgtorii disconnects receives the reason.
@@ -39,6 +39,6 @@ inline request_outcome unless_session_ended(session_state& session, request_outc
 }
 /// Ends a request that got no server connection, and reports the client's refusal. A transaction
 /// block must have failed already; see refused_statement.hpp.
-request_outcome refuse_request(session_state& session, const unit& request);
+request_outcome refuse_request(session_state& session, const request_framing& framing);
 
 }  // namespace pgtorii::core

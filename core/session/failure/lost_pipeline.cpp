@@ -8,7 +8,7 @@
 
 namespace pgtorii::core {
 
-void return_queued_to_input(client& client, unit_at_work& work, server_link& link)
+void return_queued_to_input(client& client, session_work& work, server_link& link)
 {
     if (has_queued(work)) {
         link.residue.add(residue::lost);
@@ -31,21 +31,22 @@ void fail_queued(session_state& session)
     client.batch_output();
     while (!lost->queued().empty()) {
         const bool commits_block = lost->commits_block();
-        const auto& request = lost->advance();
+        const auto& queued = lost->advance();
         // The rest of the block, which may not have been sent yet, must not run outside of it.
-        if (request.effect == begin && !transaction.is_lost()) lose_transaction(session);
+        if (queued.effect == begin && !transaction.is_lost()) lose_transaction(session);
         const bool is_in_block = transaction.is_lost();
         // A write has committed by itself if a cancel request has hit its BEGIN.
         const bool is_alone = !is_in_block || lost->was_canceled();
         const loss_situation situation{.is_main = true,
                                        .in_transaction = is_in_block,
                                        .may_be_committed = (is_in_block && commits_block) ||
-                                                           (is_alone && request.effect == write)};
-        if (is_in_block && (request.effect == commit || request.effect == rollback))
+                                                           (is_alone && queued.effect == write)};
+        if (is_in_block && (queued.effect == commit || queued.effect == rollback))
             transaction.end_lost();
         client.send_error(error_of_loss(situation, lost->node()));
-        skip_request(session, request.framing());
-        if (replaces_unnamed(request.items)) drop_unnamed_objects(session.record, session.work());
+        skip_request(session, queued.framing());
+        if (replaces_unnamed(queued.request.items))
+            drop_unnamed_objects(session.record, session.work());
     }
 }
 

@@ -2,9 +2,9 @@
 
 #include "core/base/ascii.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/analyze/request_outline.hpp"
 #include "core/session/analyze/sole_statement.hpp"
-#include "core/session/analyze/verdicts.hpp"
 #include "protocol/message.hpp"
 #include "routing/sql/statement_scan.hpp"
 
@@ -115,10 +115,10 @@ private:
 };
 
 /// Acknowledges a request that consists of BEGIN. Returns false for any other request.
-bool acknowledge_begin(session_state& session, const unit& request,
+bool acknowledge_begin(session_state& session, const request_framing& framing,
                        std::span<const std::byte> messages)
 {
-    const auto statement = sole_statement_of(messages, session.work(), request);
+    const auto statement = sole_statement_of(messages, session.work(), framing);
     if (!statement || statement->facts->first().kind != routing::statement_kind::begin ||
         !is_certain_to_succeed(*statement))
         return false;
@@ -136,10 +136,10 @@ bool changes_session(const routing::statement_facts& statement)
            statement.calls_set_config || statement.takes_advisory_lock || statement.creates_temp;
 }
 
-void end_for_refused_query(session_state& session, const unit& request)
+void end_for_refused_query(session_state& session, const request_framing& framing)
 {
     auto& client = session.client;
-    if (request.type != unit::kind::extended || !client.has_refusal()) return;
+    if (framing.type != request_framing::kind::extended || !client.has_refusal()) return;
     auto rest = skip_closes(client.unread());
     if (session.stream.has_inserted_sync() && !rest.empty() && rest.front() == std::byte{'S'})
         rest = rest.subspan(protocol::frame_header::size);
@@ -148,7 +148,7 @@ void end_for_refused_query(session_state& session, const unit& request)
     client.is_ending = true;
 }
 
-bool answer_refusal(session_state& session, const unit& request,
+bool answer_refusal(session_state& session, const request_framing& framing,
                     std::span<const std::byte> messages)
 {
     auto& client = session.client;
@@ -157,18 +157,18 @@ bool answer_refusal(session_state& session, const unit& request,
     while (const auto entry = outline.next()) work.add(*entry);
 
     const auto block = work.open_block();
-    const bool may_begin = request.is_whole && client.mode != config::pool_mode::statement;
+    const bool may_begin = framing.is_whole && client.mode != config::pool_mode::statement;
     if (block && may_begin) {
         // Drivers do not expect BEGIN to fail, so the next statement gets the error.
         const bool is_acknowledged =
-            client.has_refusal() && acknowledge_begin(session, request, messages);
+            client.has_refusal() && acknowledge_begin(session, framing, messages);
         if (!is_acknowledged) client.send_refusal();
         session.record.tracker.begin_failed(*block);
         session.transaction.begin_failed(!is_acknowledged);
         return true;
     }
     // Without a refusal, the client has received an error that a server would have raised too.
-    const bool ends = client.has_refusal() && (block || work.is_needed() || !request.is_whole);
+    const bool ends = client.has_refusal() && (block || work.is_needed() || !framing.is_whole);
     if (ends) {
         client.send_fatal(client.take_refusal());
         client.is_ending = true;

@@ -8,28 +8,29 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<request_outcome> fail_request(session_state& session, const unit& request)
+task<request_outcome> fail_request(session_state& session, const request_framing& framing)
 {
-    end_for_refused_query(session, request);
+    end_for_refused_query(session, framing);
     if (session.transaction.status() != 'I') session.client.send_refusal();
     if (!session.client.is_over()) co_await fail_after_local_error(session);
-    co_return refuse_request(session, request);
+    co_return refuse_request(session, framing);
 }
 
-task<request_outcome> fail_if_canceled(session_state& session, const unit& request)
+task<request_outcome> fail_if_canceled(session_state& session, const request_framing& framing)
 {
     auto& client = session.client;
     if (!client.is_over()) {
         if (!client.wants_cancel) co_return request_outcome::pending;
-        client.log_received(client.input.bytes().first(request.bytes));
+        client.log_received(client.input.bytes().first(framing.bytes));
         client.refuse({});
     }
-    co_return co_await fail_request(session, request);
+    co_return co_await fail_request(session, framing);
 }
 
 task<> fail_segment(session_state& session, bool is_whole)
 {
-    const unit segment{.type = unit::kind::extended, .is_whole = is_whole, .has_end = false};
+    const request_framing segment{
+        .type = request_framing::kind::extended, .is_whole = is_whole, .has_end = false};
     end_for_refused_query(session, segment);
     // abandon_request() closes the connection that has this request's BEGIN, so that transaction is
     // lost.

@@ -29,9 +29,9 @@ runtime::task<> abort_queued(session_state& session, server_link& link)
     constexpr linger reset{.l_onoff = 1, .l_linger = 0};
     (void)::setsockopt(link.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
     link.transport.close();
-    if (cancels && !session.lease.is_dead(link)) session.lease.cancel_now(link);
-    co_await session.lease.wait_for_cancels(link);
-    drop_connection(client, session.lease, session.work(), link);
+    if (cancels && !session.checkout.is_dead(link)) session.checkout.cancel_now(link);
+    co_await session.checkout.wait_for_cancels(link);
+    drop_connection(client, session.checkout, session.work(), link);
 }
 
 }  // namespace
@@ -42,7 +42,7 @@ runtime::task<> abandon_pipeline(session_state& session)
     auto& client = session.client;
     auto& work = session.work();
     auto& transaction = session.transaction;
-    auto* const link = session.lease.connection_to(work.pipeline->node());
+    auto* const link = session.checkout.connection_to(work.pipeline->node());
     if (!link) co_return;
     if (!transaction.is_in_request()) transaction.enter_request(work.pipeline->main_node());
     const auto has_ended = [&] {

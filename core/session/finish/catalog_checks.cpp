@@ -1,6 +1,6 @@
 #include "core/session/finish/catalog_checks.hpp"
 
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/parts/connections.hpp"
@@ -24,7 +24,7 @@ task<query_result> run_checks(session_state& session, server_link& link,
 {
     auto& refuses_limit = session.client.catalog().refuses_set_config;
     // Prepared checks would have to be closed before the next DO, which could list them.
-    const bool follows_do = link.residue.doubt() == routing::doubt::hidden_text &&
+    const bool follows_do = link.residue.uncertainty() == routing::uncertainty::hidden_text &&
                             !session.effects.ddl_series.is_under_way();
     check_options options{.limits_lock_waits = !refuses_limit,
                           .prepares = !follows_do && may_prepare_checks(session.record)};
@@ -78,7 +78,7 @@ bool report_changes(const client& client, const std::optional<routing::effect_ch
 task<> check_catalog(session_state& session, server_link* link)
 {
     auto& effects = session.effects;
-    session.work().now.begin_catalog_check();
+    session.work().progress.begin_catalog_check();
     std::optional<routing::effect_check> check;
     if (link) check = co_await check_effects(session, *link);
     if (check && effects.confirm_search_path()) note_namespace(session, *check);

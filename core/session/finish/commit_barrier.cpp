@@ -40,7 +40,7 @@ task<bool> run_barrier(session_state& session, server_link& link, std::chrono::s
 {
     auto& client = session.client;
 
-    co_await session.lease.wait_for_cancels(link, interruption::termination);
+    co_await session.checkout.wait_for_cancels(link, interruption::termination);
 
     send_internal_query(session.home(), link, as_transaction(barrier_sql, link));
     runtime::deadline pause{client.events, event_pause};
@@ -48,7 +48,7 @@ task<bool> run_barrier(session_state& session, server_link& link, std::chrono::s
     const auto cancel_if_due = [&] {
         // Closing the connection would leave the server process waiting.
         if (std::exchange(client.wants_cancel, false) || pause.has_passed()) {
-            if (link.cancels_under_way == 0) session.lease.cancel(link);
+            if (link.cancels_under_way == 0) session.checkout.cancel(link);
             client.home.loop.arm(pause, barrier_timeout);
         }
         return false;
@@ -61,7 +61,7 @@ task<bool> run_barrier(session_state& session, server_link& link, std::chrono::s
 task<bool> is_commit_confirmed(session_state& session, server_link* link)
 {
     auto& work = session.work();
-    const bool is_only_slow = work.now.commit_wait.strongest() == commit_wait::sign::slow;
+    const bool is_only_slow = work.progress.commit_wait.strongest() == commit_wait::sign::slow;
     if (!link || session.client.is_over()) co_return is_only_slow;
     if (!is_only_slow) co_return co_await run_barrier(session, *link, barrier_timeout);
     const auto sql = as_transaction(hides_warning_sql, *link);
@@ -77,7 +77,7 @@ task<> confirm_commit(session_state& session, server_link* link)
     auto& work = session.work();
     auto& client = session.client;
     if (client.has_sent_fatal && client.is_over()) co_return;
-    if (link && (link != session.lease.main_connection() || !link->ledger.is_idle()))
+    if (link && (link != session.checkout.main_connection() || !link->ledger.is_idle()))
         link = nullptr;
     const char status = link ? link->status : 'I';
     const bool is_confirmed = co_await is_commit_confirmed(session, link);
@@ -87,14 +87,14 @@ task<> confirm_commit(session_state& session, server_link* link)
         link->residue.add(residue::broken);
     }
     if (client.is_over() ||
-        (!is_confirmed && (!link || work.now.commit_wait.has_later_replies()))) {
+        (!is_confirmed && (!link || work.progress.commit_wait.has_later_replies()))) {
         // A FATAL error of the server may be among the held replies.
         client.has_sent_fatal = false;
         if (!client.is_gone) end_unconfirmed(client, work);
         co_return;
     }
     auto replies = std::exchange(work.unconfirmed_replies, {});
-    work.now.commit_wait = {};
+    work.progress.commit_wait = {};
     if (!is_confirmed) {
         const auto error = unconfirmed_commit_error();
         client.write_log(config::message_level::log, {.message = error.message});

@@ -34,10 +34,10 @@ bool refuses_transaction(client& client, const transaction& transaction)
 task<bool> abort_on_primary(session_state& session)
 {
     auto& transaction = session.transaction;
-    session.work().now.begin_abort();
+    session.work().progress.begin_abort();
     // Disconnect if the state of the transaction on the primary is unknown.
     if (!co_await ensure_transaction_failed(session) || session.client.is_over()) co_return false;
-    const auto* const primary = session.lease.main_connection();
+    const auto* const primary = session.checkout.main_connection();
     if (!primary && !transaction.is_lost()) co_return false;
     if (primary) {
         if (transaction.status() == 'I') transaction.set_node(primary->node());
@@ -69,7 +69,7 @@ std::uint64_t microseconds_of(clock::duration length)
 }
 
 /// Counts for SHOW STATS and the metrics of databases.
-void count_query(const client& client, const transaction& transaction, unit_at_work& work,
+void count_query(const client& client, const transaction& transaction, session_work& work,
                  clock::time_point began, bool was_in_transaction)
 {
     auto& figures = *client.figures;
@@ -108,7 +108,7 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
     using enum request_outcome;
     if (relayed.now == relay_state::status::timed_out) co_return session_ended;
     session.client.flush();
-    auto& progress = session.work().now;
+    auto& progress = session.work().progress;
     auto* const link = relayed.link;
     bool is_lost = relayed.now == relay_state::status::link_lost;
     if (progress.awaits_signals()) {
@@ -132,7 +132,7 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
     // Only the primary answers in a failed transaction.
     if (outcome == answered && progress.awaits_abort() && has_queued(session.work())) {
         return_queued_to_input(session.client, session.work(), *link);
-        drop_connection(session.client, session.lease, session.work(), *link);
+        drop_connection(session.client, session.checkout, session.work(), *link);
     }
     if (outcome != session_ended && progress.awaits_abort() && !co_await abort_on_primary(session))
         outcome = session_ended;
@@ -145,7 +145,7 @@ request_outcome close_request(session_state& session, server_link* link)
     if (!link) return request_outcome::answered;
     if (session.caching.recorded)
         store_recorded_result(session.client, session.caching, session.work(), *link);
-    if (!session.lease.shares_connections() || session.transaction.status() != 'I' ||
+    if (!session.checkout.shares_connections() || session.transaction.status() != 'I' ||
         session.pinning.is_pinned())
         link->last_statement = session.work().running_statement();
     else
@@ -153,7 +153,7 @@ request_outcome close_request(session_state& session, server_link* link)
     return request_outcome::answered;
 }
 
-bool finish_request(client& client, const transaction& transaction, unit_at_work& work,
+bool finish_request(client& client, const transaction& transaction, session_work& work,
                     request_result& result)
 {
     using enum request_outcome;

@@ -11,11 +11,11 @@ namespace pgtorii::core {
 
 /// Returns true if the last reply to a relayed request depends on a server: the connection is lost,
 /// the catalog must be checked, a commit confirmed, or the transaction aborted on the primary.
-inline bool must_wait_to_close(const unit_at_work& work, const relay_state& relayed)
+inline bool must_wait_to_close(const session_work& work, const relay_state& relayed)
 {
-    return relayed.now != relay_state::status::done || work.now.awaits_catalog_check() ||
-           work.now.awaits_abort() || work.now.awaits_signals() ||
-           work.now.commit_wait.is_holding();
+    return relayed.now != relay_state::status::done || work.progress.awaits_catalog_check() ||
+           work.progress.awaits_abort() || work.progress.awaits_signals() ||
+           work.progress.commit_wait.is_holding();
 }
 /// Ends a relayed request whose last reply must wait for a server.
 runtime::task<request_outcome> wait_and_close_request(session_state& session, relay_state relayed);
@@ -24,7 +24,7 @@ request_outcome close_request(session_state& session, server_link* link);
 
 /// Every request ends here, once. Counts it if it was answered, and logs it. Returns false if the
 /// session is over.
-bool finish_request(client& client, const transaction& transaction, unit_at_work& work,
+bool finish_request(client& client, const transaction& transaction, session_work& work,
                     request_result& result);
 
 }  // namespace pgtorii::core

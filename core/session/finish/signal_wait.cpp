@@ -53,12 +53,12 @@ task<> wait_for_signal(session_state& session, server_link* link,
 task<> wait_for_signals(session_state& session, server_link* link)
 {
     auto& work = session.work();
-    work.now.begin_signal_wait();
+    work.progress.begin_signal_wait();
     runtime::deadline limit{session.client.events, event_pause};
     session.home().loop.arm(limit, signal_wait_limit);
     const auto sent = std::exchange(work.process_ids->sent, {});
     for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
-    if (work.now.awaits_catalog_check()) co_return;  // check_catalog() sends ReadyForQuery
+    if (work.progress.awaits_catalog_check()) co_return;  // check_catalog() sends ReadyForQuery
     send_ready(session);
 }
 

@@ -5,7 +5,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/route/standby_transactions.hpp"
@@ -28,14 +28,14 @@ namespace {
 /// Returns the read of an extended request, or nullopt unless the request runs exactly one
 /// statement without a row limit.
 std::optional<cacheable_read> read_of_extended_request(const client& client,
-                                                       const unit_at_work& work)
+                                                       const session_work& work)
 {
     cacheable_read found;
     found.wants_description = false;
     int execute_count = 0;
     const prepared_statement* parsed = nullptr;
     const prepared_statement* described = nullptr;
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         const bool is_plain = !item.is_broken && !item.extra().conflict && !item.is_lost_portal;
         if (!is_plain) return std::nullopt;
         found.has_named_portal |= item.names_portal && item.name_bytes > 0;
@@ -76,7 +76,7 @@ std::optional<cacheable_read> read_of_extended_request(const client& client,
         }
     }
     if (!found.statement || execute_count != 1 || !found.statement->facts) return std::nullopt;
-    if ((described && described != found.statement) || work.items.back().type != 'S')
+    if ((described && described != found.statement) || work.request.items.back().type != 'S')
         return std::nullopt;
     found.is_parsed_now = parsed != nullptr;
     found.facts = &found.statement->facts;
@@ -85,19 +85,20 @@ std::optional<cacheable_read> read_of_extended_request(const client& client,
 }
 
 /// Returns the only statement of a complete request, or nullopt.
-std::optional<cacheable_read> read_of(const client& client, const unit_at_work& work,
-                                      const unit& request)
+std::optional<cacheable_read> read_of(const client& client, const session_work& work,
+                                      const request_framing& framing)
 {
-    if (!request.is_whole || !request.has_end) return std::nullopt;
-    if (request.type == unit::kind::extended) return read_of_extended_request(client, work);
-    if (request.type != unit::kind::query) return std::nullopt;
-    const auto bytes = client.unread().first(request.bytes);
-    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, request.bytes - 5};
-    return cacheable_read{.facts = &work.facts, .sql = body.substr(0, body.find('\0'))};
+    if (!framing.is_whole || !framing.has_end) return std::nullopt;
+    if (framing.type == request_framing::kind::extended)
+        return read_of_extended_request(client, work);
+    if (framing.type != request_framing::kind::query) return std::nullopt;
+    const auto bytes = client.unread().first(framing.bytes);
+    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, framing.bytes - 5};
+    return cacheable_read{.facts = &work.request.facts, .sql = body.substr(0, body.find('\0'))};
 }
 
 /// Returns true if the transaction is known to be READ COMMITTED.
-bool is_read_committed(session_record& record, const lease& lease)
+bool is_read_committed(session_record& record, const checkout& checkout)
 {
     const auto known = record.tracker.traits();
     const auto level = known.transaction_isolation != routing::isolation::unspecified
@@ -110,9 +111,9 @@ bool is_read_committed(session_record& record, const lease& lease)
                                      return each.name == "default_transaction_isolation";
                                  });
     if (has_own_default) return false;
-    return !lease.links.empty() && std::ranges::all_of(lease.links, [&](const auto& link) {
+    return !checkout.links.empty() && std::ranges::all_of(checkout.links, [&](const auto& link) {
         const bool is_used = link->status != 'I' || link->ledger.awaits_sync() ||
-                             (known.in_transaction && link->node() == lease.main_node());
+                             (known.in_transaction && link->node() == checkout.main_node());
         return !is_used || link->defaults_to_read_committed;
     });
 }
@@ -128,7 +129,7 @@ std::string_view description_for(const cacheable_read& read, const cached_result
 }
 
 /// Records the types of a cached description, as if they had come from a server.
-void note_cached_types(const client& client, const lease& lease, const cacheable_read& read,
+void note_cached_types(const client& client, const checkout& checkout, const cacheable_read& read,
                        std::string_view description)
 {
     const auto& statement = *read.statement;
@@ -136,7 +137,7 @@ void note_cached_types(const client& client, const lease& lease, const cacheable
     while (const auto message = protocol::whole_message(rest)) {
         if (message->type == 't') learn_parameter_types(client, statement, message->body);
         if (message->type == 'T' && read.wants_description && !statement.name.empty() &&
-            lease.shares_connections())
+            checkout.shares_connections())
             statement.shape = protocol::shape_of_row(message->body);
         rest = rest.subspan(message->whole.size());
     }
@@ -154,12 +155,12 @@ void update_portals(session_state& session, const cacheable_read& read)
     if (session.client.settings->load_balance_driver_transactions)
         note_tables(session, *read.facts, false);
     if (!read.statement) return;
-    const auto bind = std::ranges::find(work.items, 'B', &request_message::type);
-    work.portals.open_cached(bind->statement, read.arguments, session.lease.main_node());
+    const auto bind = std::ranges::find(work.request.items, 'B', &request_message::type);
+    work.portals.open_cached(bind->statement, read.arguments, session.checkout.main_node());
 }
 
 /// Appends the replies that a server would have sent.
-void add_answer(session_home& home, session_record& record, const unit_at_work& work,
+void add_answer(session_home& home, session_record& record, const session_work& work,
                 const cacheable_read& read, const cached_result& cached)
 {
     auto& out = home.replies;
@@ -171,7 +172,7 @@ void add_answer(session_home& home, session_record& record, const unit_at_work& 
         add(cached.rows);
         return;
     }
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         switch (item.type) {
         case 'P':
             out.parse_complete();
@@ -190,10 +191,10 @@ void add_answer(session_home& home, session_record& record, const unit_at_work& 
 
 }  // namespace
 
-std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
-                                                const unit& request)
+std::optional<cacheable_read> cacheable_read_of(const client& client, const session_work& work,
+                                                const request_framing& framing)
 {
-    auto read = read_of(client, work, request);
+    auto read = read_of(client, work, framing);
     const bool is_read = read && *read->facts && !(*read->facts)->is_multi() &&
                          (*read->facts)->first().kind == statement_kind::select;
     return is_read ? read : std::nullopt;
@@ -211,13 +212,13 @@ cache_refusal check_session_cacheable(session_state& session, const cacheable_re
             return cache_refusal::in_transaction;
         const bool is_free = transaction.status() != 'E' && !transaction.may_have_written() &&
                              !record.tracker.traits().transaction_written;
-        if (!is_free || may_conflict(session) || !is_read_committed(record, session.lease))
+        if (!is_free || may_conflict(session) || !is_read_committed(record, session.checkout))
             return cache_refusal::in_transaction;
     }
     if (record.tracker.is_pinned() || session.pinning.has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
         session.effects.catalog.has_ddl() || session.effects.facts_may_be_stale() ||
-        has_unknown_state(session.lease, session.effects))
+        has_unknown_state(session.checkout, session.effects))
         return cache_refusal::session_state;
     if (!is_catalog_confirmed(session) && !routing::has_no_catalog_names(**read.facts))
         return cache_refusal::catalog_unknown;
@@ -260,14 +261,14 @@ std::string_view cache_key_of(session_state& session, const cacheable_read& read
     // If a connection's settings are unknown, version zero forces a miss: no result is stored under
     // it.
     const bool is_known = std::ranges::all_of(
-        session.lease.links, [](const auto& link) { return link->cache_version != 0; });
+        session.checkout.links, [](const auto& link) { return link->cache_version != 0; });
     return key.add(is_known ? pool.cache_version.load() : 0).text();
 }
 
-void add_parameter_types(const unit_at_work& work, cached_result& result)
+void add_parameter_types(const session_work& work, cached_result& result)
 {
-    if (work.items.empty() || result.description.starts_with('t')) return;
-    const auto& first = work.items.front();
+    if (work.request.items.empty() || result.description.starts_with('t')) return;
+    const auto& first = work.request.items.front();
     if (first.type != 'P' || !first.statement || !first.statement->inferred.are_known()) return;
     protocol::message_buffer message;
     message.parameter_description(first.statement->inferred.oids());
@@ -287,13 +288,14 @@ bool build_cached_reply(session_state& session, const cacheable_read& read,
                           execution_kind::cache, rows_in(cached.rows));
     if (!read.statement) drop_unnamed_objects(session.record, session.work());
     if (read.statement && (read.wants_description || read.needs_types))
-        note_cached_types(session.client, session.lease, read, cached.description);
+        note_cached_types(session.client, session.checkout, read, cached.description);
     update_portals(session, read);
     if (!session.transaction.is_in_request()) add_ready(session);
     return true;
 }
 
-void send_cached_reply(session_state& session, const unit& request, const cacheable_read& read)
+void send_cached_reply(session_state& session, const request_framing& framing,
+                       const cacheable_read& read)
 {
     auto& client = session.client;
     // A Query was logged when it arrived.
@@ -302,8 +304,9 @@ void send_cached_reply(session_state& session, const unit& request, const cachea
     if (client.settings->log_per_node_statement)
         client.log_requested(
             fmt::format("query result fetched from cache. statement: {}", read.sql));
-    client.input.consume(session.transaction.is_in_request() ? session.work().items.back().offset
-                                                             : request.bytes);
+    client.input.consume(session.transaction.is_in_request()
+                             ? session.work().request.items.back().offset
+                             : framing.bytes);
 }
 
 }  // namespace pgtorii::core

@@ -24,8 +24,8 @@ struct cacheable_read {
 };
 
 /// Returns nullopt unless the current request is a single SELECT that fetches all its rows.
-std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
-                                                const unit& request);
+std::optional<cacheable_read> cacheable_read_of(const client& client, const session_work& work,
+                                                const request_framing& framing);
 /// Returns `none` if the cache key covers all session state that the result depends on, else the
 /// reason.
 routing::cache_refusal check_session_cacheable(session_state& session, const cacheable_read& read);
@@ -35,12 +35,13 @@ routing::cache_refusal check_session_cacheable(session_state& session, const cac
 std::string_view cache_key_of(session_state& session, const cacheable_read& read);
 /// Adds the types from an internal Describe to the result of the current request, so that a Parse
 /// that is answered from the cache learns them, too.
-void add_parameter_types(const unit_at_work& work, cached_result& result);
+void add_parameter_types(const session_work& work, cached_result& result);
 /// Builds the reply that a server would send. Returns false if a wanted description is not cached.
 bool build_cached_reply(session_state& session, const cacheable_read& read,
                         const cached_result& cached);
 /// Sends the reply built from the cache, and removes the answered messages from the client's input.
 /// The Sync of a request that has begun on a server stays there.
-void send_cached_reply(session_state& session, const unit& request, const cacheable_read& read);
+void send_cached_reply(session_state& session, const request_framing& framing,
+                       const cacheable_read& read);
 
 }  // namespace pgtorii::core

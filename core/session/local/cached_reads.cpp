@@ -4,7 +4,7 @@
 #include "core/cache/query_cache.hpp"
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 
 #include <algorithm>
 #include <optional>
@@ -55,7 +55,7 @@ std::uint64_t ticket_of_result(session_state& session, int node)
     const auto& cluster = session.cluster();
     if (node == cluster.view->primary) return cluster.causal.last_ticket();
     const auto replayed = node < 0 ? 0 : cluster.causal.progress_of(node).replayed;
-    return std::max(session.work().way.needed_ticket,
+    return std::max(session.work().request.needed_ticket,
                     cluster.has_replayed(node, replayed) ? replayed : 0);
 }
 
@@ -78,12 +78,12 @@ void note_catalog_versions(session_state& session)
     auto& cluster = session.cluster();
     const auto all = cluster.cache->tables.of({}, {});
     work.versions_at_begin = {session.client.catalog().altered_at(), all->now()};
-    const int node = work.way.read_node;
+    const int node = work.request.read_node;
     auto& replayed = cluster.cache->replayed_ticket(session.home().loop.index(), node);
     const auto ticket = all->ticket();
     const bool stays_open =
-        only_describes(work.items) ||
-        (work.facts && work.facts->first().kind == routing::statement_kind::begin);
+        only_describes(work.request.items) ||
+        (work.request.facts && work.request.facts->first().kind == routing::statement_kind::begin);
     if (stays_open && replayed < ticket && node != cluster.view->primary) {
         if (cluster.has_replayed(node, ticket)) {
             replayed = ticket;
@@ -97,7 +97,7 @@ void note_catalog_versions(session_state& session)
     work.replayed_at_begin = {node, replayed};
 }
 
-bool had_all_ddl_at_begin(const client& client, const unit_at_work& work, int node)
+bool had_all_ddl_at_begin(const client& client, const session_work& work, int node)
 {
     const auto all = client.cluster().cache->tables.of({}, {});
     if (work.versions_at_begin != std::pair{client.catalog().altered_at(), all->now()})
@@ -135,8 +135,8 @@ runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
     }
 }
 
-bool send_if_cached(session_state& session, const unit& request, const cacheable_read& read,
-                    std::string_view key, std::uint64_t hash)
+bool send_if_cached(session_state& session, const request_framing& framing,
+                    const cacheable_read& read, std::string_view key, std::uint64_t hash)
 {
     auto& loop = session.home().loop;
     const bool is_found =
@@ -145,7 +145,7 @@ bool send_if_cached(session_state& session, const unit& request, const cacheable
                                                   return is_recent_enough(session.causal, cached) &&
                                                          build_cached_reply(session, read, cached);
                                               });
-    if (is_found) send_cached_reply(session, request, read);
+    if (is_found) send_cached_reply(session, framing, read);
     return is_found;
 }
 
@@ -157,14 +157,14 @@ bool executes_select(const request_message& item)
 
 }  // namespace
 
-std::optional<cacheable_read> begin_lookup(session_state& session, const unit& request)
+std::optional<cacheable_read> begin_lookup(session_state& session, const request_framing& framing)
 {
     auto& work = session.work();
     session.caching.recorded = nullptr;
-    auto read = cacheable_read_of(session.client, work, request);
+    auto read = cacheable_read_of(session.client, work, framing);
     if (read) return read;
     if (!session.transaction.is_open()) note_catalog_versions(session);
-    if (std::ranges::any_of(work.items, executes_select))
+    if (std::ranges::any_of(work.request.items, executes_select))
         session.cluster().cache->count_miss(session.home().loop.index(), cache_refusal::partial);
     return std::nullopt;
 }
@@ -223,10 +223,10 @@ cache_refusal begin_recording(session_state& session, const cacheable_read& read
     return cache_refusal::none;
 }
 
-runtime::task<> wait_for_snapshot(session_state& session, const unit& request)
+runtime::task<> wait_for_snapshot(session_state& session, const request_framing& framing)
 {
     if (session.causal.sample().snapshot != 0) co_return;
-    const auto read = cacheable_read_of(session.client, session.work(), request);
+    const auto read = cacheable_read_of(session.client, session.work(), framing);
     if (read && check_session_cacheable(session, *read) == cache_refusal::none &&
         check_read_cacheable(session, *read).why == cache_refusal::none)
         co_await wait_for_primary_sample(session.client, session.causal.ticket());
@@ -237,7 +237,7 @@ bool awaits_replay(const cache_state& caching)
     return caching.recorded && caching.recorded->awaited_ticket;
 }
 
-runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work)
+runtime::task<> wait_for_replay(client& client, cache_state& caching, session_work& work)
 {
     auto& cluster = client.cluster();
     auto& loop = client.home.loop;
@@ -261,9 +261,10 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
         caching.recorded = std::move(recorded);
 }
 
-bool answer_from_cache(session_state& session, const unit& request, const unit_route& route)
+bool answer_from_cache(session_state& session, const request_framing& framing,
+                       const request_route& route)
 {
-    const auto read = begin_lookup(session, request);
+    const auto read = begin_lookup(session, framing);
     if (!read) return false;
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
@@ -282,7 +283,7 @@ bool answer_from_cache(session_state& session, const unit& request, const unit_r
         routing::cache_hint_of(read->sql) == routing::cache_hint::forbid)
         refusal = cache_refusal::forbidden;
     if (refusal == cache_refusal::none) {
-        if (send_if_cached(session, request, *read, key, hash)) return true;
+        if (send_if_cached(session, framing, *read, key, hash)) return true;
         if (is_admitted) {
             const auto eligibility = check_read_cacheable(session, *read);
             refusal = eligibility.why;
@@ -316,13 +317,13 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     return std::string{routing::text_of(refusal)};
 }
 
-void store_recorded_result(const client& client, cache_state& caching, const unit_at_work& work,
+void store_recorded_result(const client& client, cache_state& caching, const session_work& work,
                            const server_link& link)
 {
     const auto recorded = std::exchange(caching.recorded, nullptr);
     const bool is_storable = recorded && recorded->node() == link.node() &&
                              !recorded->awaited_ticket && link.cache_version != 0;
-    if (!is_storable || work.now.has_failed()) return;
+    if (!is_storable || work.progress.has_failed()) return;
     auto& cache = *client.cluster().cache;
     if (recorded->is_too_large())
         return cache.count_miss(client.home.loop.index(), cache_refusal::too_large);
@@ -330,7 +331,7 @@ void store_recorded_result(const client& client, cache_state& caching, const uni
     auto result = recorded->finish();
     if (!result || !result->is_valid()) return;
     // After concurrent DDL, the key may refer to a definition that the server no longer had.
-    if (client.catalog().altered_at() > work.way.catalog_revision) return;
+    if (client.catalog().altered_at() > work.request.catalog_revision) return;
     const bool is_standby = link.node() != client.cluster().view->primary;
     if (!link.plan_age.is_current(client.catalog().name_hidden_at(), is_standby)) return;
     add_parameter_types(work, *result);

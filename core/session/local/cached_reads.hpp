@@ -12,17 +12,18 @@ namespace pgtorii::core {
 
 /// Answers the current request from the cache, without a connection or a pool slot. Returns false
 /// on a miss, and then starts to record the result from the node of `route` if it is cacheable.
-bool answer_from_cache(session_state& session, const unit& request, const unit_route& route);
+bool answer_from_cache(session_state& session, const request_framing& framing,
+                       const request_route& route);
 /// With causal_reads = cluster, waits up to causal_reads_timeout for a sample of the primary's
 /// snapshot. Without one, a cacheable read bypasses the cache.
-runtime::task<> wait_for_snapshot(session_state& session, const unit& request);
+runtime::task<> wait_for_snapshot(session_state& session, const request_framing& framing);
 /// Returns true if the read's result can be cached only after the standby has caught up.
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
 /// tables of the read. Otherwise the result is not cached.
-runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work);
+runtime::task<> wait_for_replay(client& client, cache_state& caching, session_work& work);
 /// Caches the recorded answer of a completed request, if `link` is to the expected node.
-void store_recorded_result(const client& client, cache_state& caching, const unit_at_work& work,
+void store_recorded_result(const client& client, cache_state& caching, const session_work& work,
                            const server_link& link);
 /// Returns why a query's result does or does not come from the cache, for EXPLAIN (ROUTE).
 std::string explain_caching(session_state& session, const routing::query_facts_ptr& facts,
@@ -32,7 +33,7 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
 
 /// Begins the cache's work on a request or segment. Returns nullopt unless it is a single SELECT
 /// that fetches all its rows.
-std::optional<cacheable_read> begin_lookup(session_state& session, const unit& request);
+std::optional<cacheable_read> begin_lookup(session_state& session, const request_framing& framing);
 /// Why a read cannot be cached. If it can, `why` is `none` and `catalog` is not null.
 struct cacheability {
     routing::cache_refusal why = routing::cache_refusal::none;

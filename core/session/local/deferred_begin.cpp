@@ -1,7 +1,7 @@
 #include "core/session/local/deferred_begin.hpp"
 
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/analyze/sole_statement.hpp"
-#include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/parts/connections.hpp"
@@ -32,14 +32,16 @@ bool has_several_requests(std::span<const std::byte> input)
 }
 
 /// Sends what the server would have sent for a transaction control statement.
-void answer_transaction_control(session_state& session, server_link& primary, const unit& request,
-                                const sole_statement& statement, std::string_view tag)
+void answer_transaction_control(session_state& session, server_link& primary,
+                                const request_framing& framing, const sole_statement& statement,
+                                std::string_view tag)
 {
     auto& client = session.client;
     auto& work = session.work();
     const char status = statement.facts->first().kind == statement_kind::begin ? 'T' : 'I';
-    if (!work.items.empty() && client.settings->log_statement) client.log_statement(statement.sql);
-    work.now = {};
+    if (!work.request.items.empty() && client.settings->log_statement)
+        client.log_statement(statement.sql);
+    work.progress = {};
     work.timer.wait_time = session.home().loop.now() - client.state_since;
     record_without_server(client, session.record, work, statement.sql, execution_kind::local, 0);
     session.record.tracker.sent(*statement.facts, *client.rules());
@@ -47,7 +49,7 @@ void answer_transaction_control(session_state& session, server_link& primary, co
 
     add_completion(session.home(), session.record, work, tag);
     send_ready(session);
-    client.input.consume(request.bytes);
+    client.input.consume(framing.bytes);
 }
 
 /// Returns true if the standby accepts the setting whenever the primary would, despite any lag.
@@ -61,22 +63,23 @@ bool may_set_on_standby(session_state& session, routing::setting_change change,
         if (session.causal.is_cluster_wide()) return false;
         const auto& client = session.client;
         return session.cluster().roles.contains(
-            {session.work().way.read_node, client.user(), client.catalog().generation, sql});
+            {session.work().request.read_node, client.user(), client.catalog().generation, sql});
     }
     return name.find('.') != std::string_view::npos || name == "search_path" ||
            name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
 }
 
-void route_setting_to_standby(session_state& session, const unit& request, unit_route& route)
+void route_setting_to_standby(session_state& session, const request_framing& framing,
+                              request_route& route)
 {
-    auto& lease = session.lease;
-    const int node = session.work().way.read_node;
-    if (route.choice.target != routing::target::primary || node == lease.main_node() ||
-        !can_serve_reads(session.cluster(), lease, node) ||
+    auto& checkout = session.checkout;
+    const int node = session.work().request.read_node;
+    if (route.choice.target != routing::target::primary || node == checkout.main_node() ||
+        !can_serve_reads(session.cluster(), checkout, node) ||
         !session.record.tracker.is_shareable() || session.record.tracker.is_repeatable_read()) {
         return;
     }
-    const auto statement = sole_statement_of(session.client.unread(), session.work(), request);
+    const auto statement = sole_statement_of(session.client.unread(), session.work(), framing);
     if (!statement || statement->facts->matches_query_pattern) return;
 
     const auto& first = statement->facts->first();
@@ -89,20 +92,20 @@ void route_setting_to_standby(session_state& session, const unit& request, unit_
                              ? may_set_on_standby(session, first.change, first.name, statement->sql)
                              : std::ranges::all_of(statement->assignments, may_assign);
     if (may_set && possible_effects(session, statement->facts, false).state ==
-                       routing::verdict::recorded_settings)
+                       routing::statement_effects::recorded_settings)
         route = {.node = node,
                  .choice = {routing::target::balanced, routing::reason::read_balanced}};
 }
 
 }  // namespace
 
-bool is_deferrable_begin(const session_state& session, const unit& request)
+bool is_deferrable_begin(const session_state& session, const request_framing& framing)
 {
     auto& client = session.client;
-    const auto& facts = session.work().facts;
+    const auto& facts = session.work().request.facts;
     if (!facts || facts->first().kind != statement_kind::begin) return false;
     // Requests can be pipelined after a BEGIN only if the client would learn of its failure.
-    if (has_several_requests(client.unread().subspan(request.bytes)) &&
+    if (has_several_requests(client.unread().subspan(framing.bytes)) &&
         !session.transaction.expects_standby_only())
         return false;
     // A pgtorii command in the same request has opened a portal, which must survive in the
@@ -117,56 +120,57 @@ bool is_deferrable_begin(const session_state& session, const unit& request)
         begin.begin_read_write || begin.begin_isolation == routing::isolation::serializable) {
         return false;
     }
-    const auto statement = sole_statement_of(client.unread(), session.work(), request);
+    const auto statement = sole_statement_of(client.unread(), session.work(), framing);
     return statement && is_certain_to_succeed(*statement);
 }
 
-bool defer_begin(session_state& session, server_link& link, const unit& request)
+bool defer_begin(session_state& session, server_link& link, const request_framing& framing)
 {
     // The session may have changed during the checkout.
-    if (link.node() != session.cluster().view->primary || !is_deferrable_begin(session, request))
+    if (link.node() != session.cluster().view->primary || !is_deferrable_begin(session, framing))
         return false;
-    const auto statement = sole_statement_of(session.client.unread(), session.work(), request);
+    const auto statement = sole_statement_of(session.client.unread(), session.work(), framing);
     session.transaction.forget_ended_reads();
     suspend_session_timeout(session.home(), session.record, link);
-    answer_transaction_control(session, link, request, *statement, tag_of_begin(*statement));
+    answer_transaction_control(session, link, framing, *statement, tag_of_begin(*statement));
     session.transaction.defer();
     return true;
 }
 
-bool end_deferred(session_state& session, const unit& request)
+bool end_deferred(session_state& session, const request_framing& framing)
 {
-    const auto& facts = session.work().facts;
+    const auto& facts = session.work().request.facts;
     const auto kind = facts ? facts->first().kind : statement_kind::unparsed;
     if (kind != statement_kind::commit && kind != statement_kind::rollback) return false;
-    auto* const primary = session.lease.main_connection();
+    auto* const primary = session.checkout.main_connection();
     if (!primary || has_sent_begin(*primary) || facts->first().chain ||
         session.transaction.status() != 'T' || session.transaction.needs_primary() ||
         session.effects.need_review()) {
         return false;
     }
-    const auto statement = sole_statement_of(session.client.unread(), session.work(), request);
+    const auto statement = sole_statement_of(session.client.unread(), session.work(), framing);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     session.transaction.end_deferral();
     session.work().deferral_limit.reset();
-    answer_transaction_control(session, *primary, request, *statement,
+    answer_transaction_control(session, *primary, framing, *statement,
                                kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
     return true;
 }
 
-void route_deferred(session_state& session, const unit& request, unit_route& route)
+void route_deferred(session_state& session, const request_framing& framing, request_route& route)
 {
     auto& work = session.work();
     if (session.transaction.expects_standby_only())
-        route_setting_to_standby(session, request, route);
-    const bool is_single = request.type == unit::kind::query ? work.facts->is_self_contained
-                                                             : work.way.is_single_statement;
+        route_setting_to_standby(session, framing, route);
+    const bool is_single = framing.type == request_framing::kind::query
+                               ? work.request.facts->is_self_contained
+                               : work.request.is_single_statement;
     // It must be possible to repeat the request if the primary turns out to be down.
-    work.way.sends_deferred_begin =
-        is_single && !routing::begins_or_ends(work.facts->first()) &&
+    work.request.sends_deferred_begin =
+        is_single && !routing::begins_or_ends(work.request.facts->first()) &&
         route.node == session.cluster().view->primary &&
-        std::cmp_less_equal(request.bytes, session.client.settings->repair_bytes_max) &&
-        is_unstarted_transaction(session.record, session.transaction, session.lease);
+        std::cmp_less_equal(framing.bytes, session.client.settings->repair_bytes_max) &&
+        is_unstarted_transaction(session.record, session.transaction, session.checkout);
 }
 
 }  // namespace pgtorii::core

@@ -17,15 +17,15 @@ inline bool may_defer_begin(const client& client, const transaction& transaction
 }
 
 /// Returns true if the request is a BEGIN that needs no server for its answer.
-bool is_deferrable_begin(const session_state& session, const unit& request);
+bool is_deferrable_begin(const session_state& session, const request_framing& framing);
 /// Returns true if the request is a BEGIN that has been answered without sending it to `link`.
-bool defer_begin(session_state& session, server_link& link, const unit& request);
+bool defer_begin(session_state& session, server_link& link, const request_framing& framing);
 
 /// Returns true if the request ends the deferred transaction, and has been answered.
-bool end_deferred(session_state& session, const unit& request);
+bool end_deferred(session_state& session, const request_framing& framing);
 
 /// Decides whether a request for the primary carries the deferred BEGIN there, or is a local
 /// setting that goes to the standby which will serve the reads.
-void route_deferred(session_state& session, const unit& request, unit_route& route);
+void route_deferred(session_state& session, const request_framing& framing, request_route& route);
 
 }  // namespace pgtorii::core

@@ -4,7 +4,7 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/local/local_answers.hpp"
@@ -34,10 +34,10 @@ command_error message_error(const char* sqlstate, std::string message)
     return protocol::pg_error{.sqlstate = sqlstate, .message = std::move(message)};
 }
 
-bool is_transaction_failed(const transaction& transaction, const unit_at_work& work)
+bool is_transaction_failed(const transaction& transaction, const session_work& work)
 {
     return transaction.status() == 'E' &&
-           !(transaction.is_in_request() && work.now.may_end_failed_state);
+           !(transaction.is_in_request() && work.progress.may_end_failed_state);
 }
 
 bool has_second_statement(std::string_view sql)
@@ -123,18 +123,18 @@ command_error answer_command_describe(session_state& session, const request_mess
 task<> look_up_explained(session_state& session)
 {
     auto& work = session.work();
-    const auto& command = work.facts->first();
+    const auto& command = work.request.facts->first();
     const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
     while (!session.client.is_over() && !session.client.wants_cancel) {
         (void)decide_route(session, command.inner, command.value, false);
-        const auto question = std::exchange(work.question, nullptr);
+        const auto question = std::exchange(work.request.question, nullptr);
         if (!question || !co_await wait_for_facts(session, question, until)) break;
     }
 }
 
 task<command_error> run_command(session_state& session, protocol::message_buffer& replies)
 {
-    if (session.work().facts->first().inner) co_await look_up_explained(session);
+    if (session.work().request.facts->first().inner) co_await look_up_explained(session);
     census snapshot;
     if (auto error = co_await collect_for_command(session, snapshot)) co_return error;
     co_return run_local_command(session, snapshot, replies);
@@ -174,7 +174,7 @@ task<command_error> answer_command_message(session_state& session, const request
         co_return message_error("42601",
                                 "cannot insert multiple commands into a prepared statement");
     if (is_transaction_failed(session.transaction, work)) co_return failed_transaction_error();
-    work.facts = item.statement->facts;
+    work.request.facts = item.statement->facts;
     switch (item.type) {
     case 'P': co_return parse_command(session, item);
     case 'B': co_return bind_command(session, item);
@@ -185,11 +185,11 @@ task<command_error> answer_command_message(session_state& session, const request
 
 }  // namespace
 
-task<bool> answer_command_messages(session_state& session, const unit& request)
+task<bool> answer_command_messages(session_state& session, const request_framing& framing)
 {
     auto& client = session.client;
     bool must_pause = false;
-    for (auto left = request.bytes; left > 0;) {
+    for (auto left = framing.bytes; left > 0;) {
         request_message item;
         decode_message(session, *protocol::peek_header(client.input.bytes()), 0, item);
         const bool needs_no_server =
@@ -231,10 +231,10 @@ task<bool> answer_command_query(session_state& session)
     co_return !error;
 }
 
-task<request_outcome> answer_leading_command(session_state& session, const unit& request)
+task<request_outcome> answer_leading_command(session_state& session, const request_framing& framing)
 {
     auto& client = session.client;
-    if (!co_await answer_command_messages(session, request)) {
+    if (!co_await answer_command_messages(session, framing)) {
         if (!client.is_over()) co_await fail_after_local_error(session);
         session.stream.drop_until_sync();
         co_return unless_session_ended(session, request_outcome::refused);

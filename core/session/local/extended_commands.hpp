@@ -9,9 +9,9 @@
 
 namespace pgtorii::core {
 
-/// Answers the leading messages of `request` that belong to commands, at most up to one Execute. No
+/// Answers the leading messages of `framing` that belong to commands, at most up to one Execute. No
 /// server may owe the client a reply. Returns false if the client has received an error or is gone.
-runtime::task<bool> answer_command_messages(session_state& session, const unit& request);
+runtime::task<bool> answer_command_messages(session_state& session, const request_framing& framing);
 /// Answers the client's next message, for which is_command_query() holds, inside an extended
 /// request. A Sync takes its place, to end that request. The result is as above.
 runtime::task<bool> answer_command_query(session_state& session);
@@ -19,6 +19,7 @@ runtime::task<bool> answer_command_query(session_state& session);
 /// Answers the messages of pgtorii commands at the start of a request, and also its Sync if that
 /// comes next. Returns `pending` if the request continues; its rest is then served like a new
 /// request.
-runtime::task<request_outcome> answer_leading_command(session_state& session, const unit& request);
+runtime::task<request_outcome> answer_leading_command(session_state& session,
+                                                      const request_framing& framing);
 
 }  // namespace pgtorii::core

@@ -18,13 +18,13 @@ namespace {
 
 /// Runs a command in the admin module. PGPOOL SET takes effect from the next statement on, even if
 /// the transaction is rolled back.
-std::optional<protocol::pg_error> run_admin_command(client& client, const lease& lease,
-                                                    const unit_at_work& work,
+std::optional<protocol::pg_error> run_admin_command(client& client, const checkout& checkout,
+                                                    const session_work& work,
                                                     protocol::message_buffer& out,
                                                     const census* snapshot)
 {
     auto& home = client.home;
-    const auto& statement = work.facts->first();
+    const auto& statement = work.request.facts->first();
     const bool is_change = statement.kind == statement_kind::pgpool_set ||
                            statement.kind == statement_kind::pgpool_reset;
     if (is_change && !client.changed) client.changed = std::make_unique<own_settings>();
@@ -35,7 +35,7 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const lease&
         .configured = *home.settings,
         .changes = client.changed ? client.changed->changes : none,
         .view = client.cluster().view,
-        .balanced_node = lease.balanced_node,
+        .balanced_node = checkout.balanced_node,
         .everybody = snapshot,
         .cache = client.cluster().cache,
         .user = client.pool->user,
@@ -81,7 +81,7 @@ task<command_error> collect_for_command(session_state& session, census& snapshot
     auto& client = session.client;
     auto& home = session.home();
     const auto& services = home.services;
-    const auto& command = session.work().facts->first();
+    const auto& command = session.work().request.facts->first();
     if (command.kind == statement_kind::pool_show && !session.cluster().view->is_settled())
         co_await wait_for_node_status(client);
     const auto scope = services.commands.census_for(command);
@@ -107,23 +107,23 @@ task<command_error> collect_for_command(session_state& session, census& snapshot
 
 command_error describe_command(session_state& session, protocol::message_buffer& out)
 {
-    const auto kind = session.work().facts->first().kind;
+    const auto kind = session.work().request.facts->first().kind;
     if (kind == statement_kind::explain_route) out.row_description({"QUERY PLAN"});
     if (kind != statement_kind::pool_show && kind != statement_kind::pgpool_show)
         return std::nullopt;
-    return run_admin_command(session.client, session.lease, session.work(), out, nullptr);
+    return run_admin_command(session.client, session.checkout, session.work(), out, nullptr);
 }
 
 command_error run_local_command(session_state& session, const census& snapshot,
                                 protocol::message_buffer& out)
 {
-    const auto& command = session.work().facts->first();
+    const auto& command = session.work().request.facts->first();
     if (command.kind != statement_kind::explain_route) {
         // Choose the load balance node now, because Pgpool-II shows one from the start of the
         // session.
-        if (session.lease.balanced_node < 0)
+        if (session.checkout.balanced_node < 0)
             (void)resolve(session, {target::balanced, routing::reason::read_balanced});
-        return run_admin_command(session.client, session.lease, session.work(), out, &snapshot);
+        return run_admin_command(session.client, session.checkout, session.work(), out, &snapshot);
     }
     (void)describe_command(session, out);
     auto lines = explain_route(session);
@@ -134,28 +134,28 @@ command_error run_local_command(session_state& session, const census& snapshot,
     return std::nullopt;
 }
 
-void answer_locally(session_state& session, const unit& request, const census& snapshot)
+void answer_locally(session_state& session, const request_framing& framing, const census& snapshot)
 {
     auto& work = session.work();
     auto& out = session.home().replies;
-    if (request.type == unit::kind::query) {
+    if (framing.type == request_framing::kind::query) {
         drop_unnamed_objects(session.record, work);
         if (session.transaction.status() == 'E') {
             session.client.add_error(failed_transaction_error());
-        } else if (work.facts->first().kind == statement_kind::deallocate) {
-            session.record.prepared.remove(work.facts->first().name);
-            close_everywhere(session.lease, work.facts->first().name);
+        } else if (work.request.facts->first().kind == statement_kind::deallocate) {
+            session.record.prepared.remove(work.request.facts->first().name);
+            close_everywhere(session.checkout, work.request.facts->first().name);
             out.command_complete("DEALLOCATE");
         } else if (const auto error = run_local_command(session, snapshot, out)) {
             session.client.add_error(*error);
         }
     } else {
-        for (const auto& item : work.items) {
+        for (const auto& item : work.request.items) {
             if (item.type == 'C') close_locally(session, item);
         }
     }
     send_ready(session);
-    session.client.input.consume(request.bytes);
+    session.client.input.consume(framing.bytes);
 }
 
 }  // namespace pgtorii::core

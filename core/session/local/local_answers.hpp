@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-// Answers requests that need no server. The command is in unit_at_work::facts: SHOW POOL_*,
+// Answers requests that need no server. The command is in client_request::facts: SHOW POOL_*,
 // PGPOOL ... or EXPLAIN (ROUTE).
 
 using command_error = std::optional<protocol::pg_error>;
@@ -24,6 +24,6 @@ command_error run_local_command(session_state& session, const census& snapshot,
 /// The command takes no effect.
 command_error describe_command(session_state& session, protocol::message_buffer& out);
 /// Answers a Query that is a command or DEALLOCATE, or a request of only Close and Sync.
-void answer_locally(session_state& session, const unit& request, const census& snapshot);
+void answer_locally(session_state& session, const request_framing& framing, const census& snapshot);
 
 }  // namespace pgtorii::core

@@ -3,7 +3,7 @@
 #include "core/cache/query_cache.hpp"
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/local/cached_reads.hpp"
 
@@ -41,11 +41,11 @@ fetch_result(session_state& session, const routing::catalog_facts& catalog, std:
 }
 
 /// Returns `none` if the read has been answered from the cache, or its result is being recorded.
-task<cache_refusal> answer(session_state& session, const unit& request, const unit_route& route,
-                           bool& is_hit)
+task<cache_refusal> answer(session_state& session, const request_framing& framing,
+                           const request_route& route, bool& is_hit)
 {
     auto& cache = *session.cluster().cache;
-    auto read = *cacheable_read_of(session.client, session.work(), request);
+    auto read = *cacheable_read_of(session.client, session.work(), framing);
     const auto eligibility = check_read_cacheable(session, read);
     if (eligibility.why != cache_refusal::none) co_return eligibility.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
@@ -61,7 +61,7 @@ task<cache_refusal> answer(session_state& session, const unit& request, const un
         co_return cache_refusal::being_written;
     // Decode the request again: during the wait the input buffer may have moved, and memcached may
     // have revealed DDL.
-    read = *cacheable_read_of(session.client, session.work(), request);
+    read = *cacheable_read_of(session.client, session.work(), framing);
     const auto* const current = facts_of(session, *read.facts);
     if (key.empty() || !current || current->version != catalog.version)
         co_return cache_refusal::catalog_unknown;
@@ -74,7 +74,7 @@ task<cache_refusal> answer(session_state& session, const unit& request, const un
     if (has_snapshot) lookup.versions.pop_back();
     is_hit = known && build_cached_reply(session, read, *known);
     if (is_hit) {
-        send_cached_reply(session, request, read);
+        send_cached_reply(session, framing, read);
         co_return cache_refusal::none;
     }
     const auto refusal = begin_recording(session, read, {std::move(key), route.node}, catalog);
@@ -84,23 +84,23 @@ task<cache_refusal> answer(session_state& session, const unit& request, const un
 
 }  // namespace
 
-task<bool> answer_from_memcached(session_state& session, const unit& request,
-                                 const unit_route& route)
+task<bool> answer_from_memcached(session_state& session, const request_framing& framing,
+                                 const request_route& route)
 {
-    const auto read = begin_lookup(session, request);
+    const auto read = begin_lookup(session, framing);
     if (!read) co_return false;
     auto refusal = check_session_cacheable(session, *read);
     bool is_hit = false;
-    if (refusal == cache_refusal::none) refusal = co_await answer(session, request, route, is_hit);
-    if (refusal == cache_refusal::catalog_unknown && session.work().way.has_checked_memcached) {
+    if (refusal == cache_refusal::none) refusal = co_await answer(session, framing, route, is_hit);
+    if (refusal == cache_refusal::catalog_unknown && session.work().request.has_checked_memcached) {
         // memcached has revealed DDL through another pgtorii.
-        const auto text = *cacheable_read_of(session.client, session.work(), request)->facts;
+        const auto text = *cacheable_read_of(session.client, session.work(), framing)->facts;
         const auto until =
             session.home().loop.now() + session.client.settings->catalog_wait_timeout;
         while (lacks_facts(session, text)) {
             if (!co_await wait_for_facts(session, text, until)) break;
         }
-        if (!session.client.is_over()) refusal = co_await answer(session, request, route, is_hit);
+        if (!session.client.is_over()) refusal = co_await answer(session, framing, route, is_hit);
     }
     if (!is_hit) session.cluster().cache->count_miss(session.home().loop.index(), refusal);
     co_return is_hit;

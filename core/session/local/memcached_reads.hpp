@@ -7,7 +7,7 @@ namespace pgtorii::core {
 
 /// Answers the current request from memcached. Returns false on a miss, and then starts to record
 /// the result if it is cacheable.
-runtime::task<bool> answer_from_memcached(session_state& session, const unit& request,
-                                          const unit_route& route);
+runtime::task<bool> answer_from_memcached(session_state& session, const request_framing& framing,
+                                          const request_route& route);
 
 }  // namespace pgtorii::core

@@ -50,13 +50,13 @@ void causal_reads::publish(const write_set& written)
         ticket_ = written.publish(cluster.causal);
 }
 
-void add_writes(const client& client, write_set& written, const routing::verdict& verdict)
+void add_writes(const client& client, write_set& written, const routing::statement_effects& effects)
 {
     // While no session relies on the catalog cache, DDL may go unreported and the table list be
     // wrong.
     if (client.settings->causal_reads != config::causality::off && client.catalog().is_relied_on())
-        written.add(client.cluster().causal, database_key(client), verdict);
-    else if (verdict.touches_data)
+        written.add(client.cluster().causal, database_key(client), effects);
+    else if (effects.touches_data)
         written.add_all();
 }
 

@@ -69,6 +69,7 @@ private:
 };
 
 /// Adds the tables of a statement that is about to be sent to the primary.
-void add_writes(const client& client, write_set& written, const routing::verdict& verdict);
+void add_writes(const client& client, write_set& written,
+                const routing::statement_effects& effects);
 
 }  // namespace pgtorii::core

@@ -13,7 +13,7 @@ namespace pgtorii::core {
 /// can be replayed. Only then may the session release, exchange or outlive that connection.
 inline bool has_unmovable_state(const session_state& session)
 {
-    return session.lease.is_exclusive || session.pinning.may_have_state() ||
+    return session.checkout.is_exclusive || session.pinning.may_have_state() ||
            session.record.tracker.is_pinned() ||
            !session.record.settings.is_certain_after_rollback();
 }
@@ -23,29 +23,29 @@ inline bool has_unmovable_state(const session_state& session)
 inline bool must_keep_connection(const session_state& session, const server_link& link)
 {
     return has_unmovable_state(session) ||
-           (!session.lease.shares_connections() && link.residue.has(residue::names_by_code));
+           (!session.checkout.shares_connections() && link.residue.has(residue::names_by_code));
 }
 
 /// Returns true if the session's settings must be replayed before a statement may run on `link`.
-inline bool lacks_settings(const session_record& record, const lease& lease,
+inline bool lacks_settings(const session_record& record, const checkout& checkout,
                            const server_link& link)
 {
-    return !lease.is_exclusive && link.settings_version != record.settings.version();
+    return !checkout.is_exclusive && link.settings_version != record.settings.version();
 }
 
 /// Returns the connection to the standby that has joined the transaction block, or null.
-inline server_link* joined_connection(const lease& lease)
+inline server_link* joined_connection(const checkout& checkout)
 {
-    for (const auto& link : lease.links) {
+    for (const auto& link : checkout.links) {
         if (link->residue.has(residue::read_transaction)) return link.get();
     }
     return nullptr;
 }
 
 /// Rolls back a standby's part of the transaction. The standby joins again at the next read.
-inline void leave_standby(session_home& home, const lease& lease, unit_at_work& work)
+inline void leave_standby(session_home& home, const checkout& checkout, session_work& work)
 {
-    auto* const standby = joined_connection(lease);
+    auto* const standby = joined_connection(checkout);
     if (!standby || standby->ledger.awaits_sync()) return;
     roll_back_on_standby(home, *standby);
     work.portals.lose({.node = standby->node()});
@@ -64,12 +64,13 @@ inline void send_ready(session_state& session)
 {
     add_ready(session);
     auto& work = session.work();
-    if (!work.now.commit_wait.is_holding()) return session.client.send_replies();
+    if (!work.progress.commit_wait.is_holding()) return session.client.send_replies();
     work.unconfirmed_replies += protocol::as_text(session.home().replies.take());
 }
 
 /// Closes a server connection of the session, whose portals are then lost.
-inline void drop_connection(client& client, lease& lease, unit_at_work& work, server_link& link)
+inline void drop_connection(client& client, checkout& checkout, session_work& work,
+                            server_link& link)
 {
     portal_loss loss{.node = link.node()};
     if (const auto server_error = std::move(work.lost_error)) {
@@ -78,8 +79,8 @@ inline void drop_connection(client& client, lease& lease, unit_at_work& work, se
             classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     }
     work.portals.lose(std::move(loss));
-    lease.drop(link);
-    client.is_mid_message = lease.has_partial_reply();
+    checkout.drop(link);
+    client.is_mid_message = checkout.has_partial_reply();
 }
 
 }  // namespace pgtorii::core

@@ -150,9 +150,9 @@ void send_buffered(session_home& home, server_link& link)
     internal_messages{home, link}.send();
 }
 
-void send_flush(session_home& home, unit_at_work& work, server_link& link)
+void send_flush(session_home& home, session_work& work, server_link& link)
 {
-    if (work.now.take_flush()) internal_messages{home, link}.flush().send();
+    if (work.progress.take_flush()) internal_messages{home, link}.flush().send();
 }
 
 void roll_back_on_standby(session_home& home, server_link& link)

@@ -76,7 +76,7 @@ inline void send_internal_query(session_home& home, server_link& link, std::stri
 }
 
 /// Sends a Flush, unless nothing was sent since the last one.
-void send_flush(session_home& home, unit_at_work& work, server_link& link);
+void send_flush(session_home& home, session_work& work, server_link& link);
 
 /// Rolls back a standby's part of a transaction that has ended on the primary, without waiting.
 /// Settings that the transaction has committed are replayed there later.

@@ -2,7 +2,7 @@
 
 #include "core/base/always_assert.hpp"
 #include "core/base/clock.hpp"
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/session_work.hpp"
 #include "core/statistics/session_stats.hpp"
 
 #include <cstdint>
@@ -37,10 +37,10 @@ constexpr std::string_view name_of(request_outcome outcome)
 }
 
 /// Holds the outcome of a request, for the statistics and the log. The analysis of its SQL is in
-/// unit_at_work::facts, and the SQLSTATE is client::last_sqlstate().
+/// client_request::facts, and the SQLSTATE is client::last_sqlstate().
 struct request_result {
     request_outcome outcome = request_outcome::pending;
-    unit_route route;
+    request_route route;
     bool was_in_transaction = false;  ///< At the time the request was sent.
     std::optional<request_timer>
         stopwatch;  ///< Measures the time since the request was sent to a server.

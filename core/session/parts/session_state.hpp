@@ -3,15 +3,15 @@
 #include "core/cache/query_cache.hpp"
 #include "core/cache/recording.hpp"
 #include "core/session/parts/causal_reads.hpp"
+#include "core/session/parts/checkout.hpp"
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/idle_time.hpp"
-#include "core/session/parts/lease.hpp"
 #include "core/session/parts/pending_effects.hpp"
 #include "core/session/parts/pinning.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
 #include "core/session/request/client_stream.hpp"
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/session_work.hpp"
 #include "core/session/worker/session_home.hpp"
 
 #include <cstdint>
@@ -45,7 +45,7 @@ public:
     session_record record;
     core::transaction transaction{record.tracker};
     /// The session's pool slots and server connections.
-    core::lease lease{client, record, transaction};
+    core::checkout checkout{client, record, transaction};
     core::pinning pinning{client};
     causal_reads causal{client};
     core::idle_time idle_time{client};
@@ -59,8 +59,8 @@ public:
 
     /// Returns the state of the current request and transaction. Requires has_work(), which is
     /// false only while the session waits for a request.
-    unit_at_work& work() { return *work_; }
-    const unit_at_work& work() const { return *work_; }
+    session_work& work() { return *work_; }
+    const session_work& work() const { return *work_; }
     bool has_work() const { return work_ != nullptr; }
     void take_work()
     {
@@ -73,7 +73,7 @@ public:
     void rest_work() { home().rest(work_); }
 
 private:
-    std::unique_ptr<unit_at_work> work_;
+    std::unique_ptr<session_work> work_;
 };
 
 }  // namespace pgtorii::core

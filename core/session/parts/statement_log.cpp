@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-void log_replies(client& client, const unit_at_work& work, server_link& link,
+void log_replies(client& client, const session_work& work, server_link& link,
                  std::span<const std::byte> bytes)
 {
     const auto verbosity = client.settings->log_backend_messages;
@@ -32,7 +32,7 @@ void log_replies(client& client, const unit_at_work& work, server_link& link,
     }
 }
 
-void write_node_statement(client& client, const unit_at_work& work, const server_link& link,
+void write_node_statement(client& client, const session_work& work, const server_link& link,
                           std::string_view prefix, std::string_view text)
 {
     std::string beginning;
@@ -42,7 +42,7 @@ void write_node_statement(client& client, const unit_at_work& work, const server
     if (client.settings->log_per_node_statement) {
         client.log_requested(fmt::format("DB node id: {} backend pid: {} statement: {}{}",
                                          link.node(), link.backend_pid, prefix, text),
-                             fmt::format("route: {}", routing::text_of(work.way.reason)));
+                             fmt::format("route: {}", routing::text_of(work.request.reason)));
     }
     if (client.settings->notice_per_node_statement) {
         const auto message =

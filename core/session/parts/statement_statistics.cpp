@@ -176,7 +176,7 @@ void record_statements(client& client, statement_timer& timer)
 }
 
 statement_timer::statement make_timed_prepared(const client& client, const session_record& record,
-                                               unit_at_work& work, const prepared_ptr& statement,
+                                               session_work& work, const prepared_ptr& statement,
                                                statement_target target)
 {
     const bool is_known = statement && statement->facts;
@@ -198,34 +198,35 @@ bool is_begin(std::string_view sql)
 
 }  // namespace
 
-void time_query(const client& client, const session_record& record, unit_at_work& work,
+void time_query(const client& client, const session_record& record, session_work& work,
                 std::string_view sql, statement_target target)
 {
-    for (const auto& each : work.facts->statements)
+    for (const auto& each : work.request.facts->statements)
         work.timer.add(make_timed_statement(client, record, each, sql, target),
                        client.home.loop.now());
     if (!logs_durations(client)) return;
     sql = sql.substr(0, sql.find('\0'));
-    if (work.facts == client.home.unreadable_facts)
+    if (work.request.facts == client.home.unreadable_facts)
         work.timer.query_text = runtime::log::beginning_of(sql);
     else
         work.timer.query_text = sql;
 }
 
-void time_execute(const client& client, const session_record& record, unit_at_work& work,
+void time_execute(const client& client, const session_record& record, session_work& work,
                   const prepared_ptr& statement, statement_target target)
 {
     work.timer.add(make_timed_prepared(client, record, work, statement, target),
                    client.home.loop.now());
 }
 
-void time_message(const client& client, const session_record& record, unit_at_work& work,
+void time_message(const client& client, const session_record& record, session_work& work,
                   const request_message& item, int node, int main_node)
 {
     if (item.type == 'B') work.timer.forget_portal(item.portal_hash);
     // Parse and Bind may wait for locks. An Execute that is sent with them includes that time.
     if (item.type != 'E' && (!item.statement || !item.is_after_executes)) return;
-    const auto execution_target = target_on(node, main_node, item.reason.value_or(work.way.reason));
+    const auto execution_target =
+        target_on(node, main_node, item.reason.value_or(work.request.reason));
     auto sent = make_timed_prepared(client, record, work, item.statement, execution_target);
     if (item.type != 'E') {
         sent.part = item.type == 'P' ? part::parse : part::bind;
@@ -244,18 +245,18 @@ void note_ready(client& client, statement_timer& timer)
     record_statements(client, timer);
 }
 
-void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
+void note_completion(client& client, session_work& work, std::uint64_t rows)
 {
     auto& timer = work.timer;
     const auto now = client.home.loop.now();
     // All statements of a Query are logged together, as in PostgreSQL.
-    if (timer.is_batch_over(now) && !work.now.is_query()) record_statements(client, timer);
+    if (timer.is_batch_over(now) && !work.progress.is_query()) record_statements(client, timer);
     timer.complete(rows, now);
     // The client may take long to send the rest of its request.
-    if (work.now.is_open_ended() && !timer.next()) record_statements(client, timer);
+    if (work.progress.is_open_ended() && !timer.next()) record_statements(client, timer);
 }
 
-void note_failure(client& client, const session_record& record, unit_at_work& work,
+void note_failure(client& client, const session_record& record, session_work& work,
                   const prepared_ptr* subject)
 {
     auto& timer = work.timer;
@@ -268,17 +269,17 @@ void note_failure(client& client, const session_record& record, unit_at_work& wo
     timer.record(client.home.figures.statement_time);
 }
 
-void record_without_server(client& client, const session_record& record, unit_at_work& work,
+void record_without_server(client& client, const session_record& record, session_work& work,
                            std::string_view sql, execution_kind kind, std::uint64_t rows)
 {
     if (!times_statements(client)) return;
-    if (const bool is_sole = work.items.empty() || work.way.is_single_statement;
-        is_sole && time_single_statement(client, work, *work.facts, {.counts_as = kind})) {
+    if (const bool is_sole = work.request.items.empty() || work.request.is_single_statement;
+        is_sole && time_single_statement(client, work, *work.request.facts, {.counts_as = kind})) {
         work.timer.complete_sole(rows);
         return work.timer.record_sole(client.home.loop.now(), client.home.figures.statement_time);
     }
-    const auto execute = std::ranges::find(work.items, 'E', &request_message::type);
-    if (execute == work.items.end())
+    const auto execute = std::ranges::find(work.request.items, 'E', &request_message::type);
+    if (execute == work.request.items.end())
         time_query(client, record, work, sql, {.counts_as = kind});
     else
         time_execute(client, record, work, execute->statement, {.counts_as = kind});
@@ -310,7 +311,7 @@ void end_timing(client& client, statement_timer& timer, bool has_failed)
     timer.discard();
 }
 
-std::string unanswered_text(const unit_at_work& work)
+std::string unanswered_text(const session_work& work)
 {
     const auto pending = work.timer.pending();
     if (pending.empty() || !pending.back().prepared) return std::string{work.running_statement()};

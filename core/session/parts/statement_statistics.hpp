@@ -2,7 +2,7 @@
 
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/session_record.hpp"
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/session_work.hpp"
 
 #include <cstdint>
 #include <string>
@@ -42,7 +42,7 @@ inline bool times_statements(const client& client)
 
 /// Times a single-statement request on the timer's fast path. Returns false if the caller must use
 /// time_query() or time_execute().
-[[gnu::always_inline]] inline bool time_single_statement(const client& client, unit_at_work& work,
+[[gnu::always_inline]] inline bool time_single_statement(const client& client, session_work& work,
                                                          const routing::query_facts& facts,
                                                          statement_target target)
 {
@@ -53,14 +53,14 @@ inline bool times_statements(const client& client)
                         client.home.loop.now());
     return true;
 }
-/// Starts timing a Query that is about to be sent. Its analysis is `work.facts`.
-void time_query(const client& client, const session_record& record, unit_at_work& work,
+/// Starts timing a Query that is about to be sent. Its analysis is `work.request.facts`.
+void time_query(const client& client, const session_record& record, session_work& work,
                 std::string_view sql, statement_target target);
 /// Starts timing an Execute that is about to be sent. `statement` is null if the portal is unknown.
-void time_execute(const client& client, const session_record& record, unit_at_work& work,
+void time_execute(const client& client, const session_record& record, session_work& work,
                   const prepared_ptr& statement, statement_target target);
 /// Starts timing a Parse, Bind or Execute that is about to be sent.
-void time_message(const client& client, const session_record& record, unit_at_work& work,
+void time_message(const client& client, const session_record& record, session_work& work,
                   const request_message& item, int node, int main_node);
 
 /// Returns the row count at the end of a CommandComplete, or zero.
@@ -81,19 +81,19 @@ inline std::uint64_t rows_in(std::string_view completion)
 /// A server has ended the request. Logs and counts the statements that it has answered.
 void note_ready(client& client, statement_timer& timer);
 /// A server has completed a statement of the client, or suspended its portal.
-void note_completion(client& client, unit_at_work& work, std::uint64_t rows);
+void note_completion(client& client, session_work& work, std::uint64_t rows);
 /// A server has completed a Parse or Bind of the client.
-inline void note_preparation(client& client, unit_at_work& work, statement_timer::part which)
+inline void note_preparation(client& client, session_work& work, statement_timer::part which)
 {
     if (!work.timer.is_empty() && work.timer.next() && work.timer.next()->part == which)
         note_completion(client, work, 0);
 }
 /// A server has sent the client an error. `subject` is the statement of a Parse or Bind that has
 /// failed, or null.
-void note_failure(client& client, const session_record& record, unit_at_work& work,
+void note_failure(client& client, const session_record& record, session_work& work,
                   const prepared_ptr* subject);
 /// Counts and logs a statement that has been answered without a server.
-void record_without_server(client& client, const session_record& record, unit_at_work& work,
+void record_without_server(client& client, const session_record& record, session_work& work,
                            std::string_view sql, execution_kind kind, std::uint64_t rows);
 /// Counts an error for the request at the head of the client's input, which will not be sent.
 void record_refusal(const client& client, const session_record& record);
@@ -102,7 +102,7 @@ void end_timing(client& client, statement_timer& timer, bool has_failed);
 
 /// Returns the beginning of the running statement. In a pipeline that can be any of the unanswered
 /// ones, so they are joined.
-std::string unanswered_text(const unit_at_work& work);
+std::string unanswered_text(const session_work& work);
 /// Returns the text of the request at the head of the client's input, apart from a leading BEGIN.
 std::string_view unsent_text(const client& client, const session_record& record);
 

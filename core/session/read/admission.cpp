@@ -57,8 +57,8 @@ bool must_await_admission(session_state& session, std::size_t wanted)
     if (wanted <= client.input.capacity() ||
         session.stream.admitted() != client_stream::admission::none)
         return false;
-    const bool holds_connection =
-        session.lease.has_slot() || !session.lease.links.empty() || session.transaction.is_open();
+    const bool holds_connection = session.checkout.has_slot() || !session.checkout.links.empty() ||
+                                  session.transaction.is_open();
     return !holds_connection && request_memory::used() + request_memory::cost_of(wanted) >
                                     request_memory::limit(*client.settings) / 2;
 }
@@ -66,13 +66,13 @@ bool must_await_admission(session_state& session, std::size_t wanted)
 task<> admit_request(session_state& session, std::size_t wanted)
 {
     using admission = client_stream::admission;
-    using outcome = lease::pool_slot_outcome;
+    using outcome = checkout::pool_slot_outcome;
     auto& client = session.client;
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     client.begin_request();
-    if (lease.is_blocked_by_pause()) co_await lease.wait_for_resume();
+    if (checkout.is_blocked_by_pause()) co_await checkout.wait_for_resume();
     auto slot = outcome::missed;
-    if (!client.wants_cancel && !client.is_over()) slot = co_await lease.take_primary_slot(true);
+    if (!client.wants_cancel && !client.is_over()) slot = co_await checkout.take_primary_slot(true);
     if (protocol::peek_header(client.unread())->type != 'Q')
         wanted = std::max(wanted, expected_bytes(client.unread(), *client.settings));
     co_await wait_for_memory(client, wanted);

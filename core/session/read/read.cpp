@@ -15,12 +15,12 @@ namespace {
 
 }  // namespace
 
-unit read_request(session_state& session)
+request_framing read_request(session_state& session)
 {
     auto& client = session.client;
     // Start no request while the client has unread replies, so that the output buffer stays
     // bounded.
-    if (!client.output.is_empty() || session.lease.has_partial_reply()) return {};
+    if (!client.output.is_empty() || session.checkout.has_partial_reply()) return {};
     for (;;) {
         const auto buffered = client.input.bytes();
         const auto next =
@@ -31,7 +31,7 @@ unit read_request(session_state& session)
         case wait:
             if (next.bytes > runtime::worker::buffer_bytes &&
                 must_await_admission(session, next.bytes)) [[unlikely]]
-                return {.type = unit::kind::over_budget, .bytes = next.bytes};
+                return {.type = request_framing::kind::over_budget, .bytes = next.bytes};
             if (!client.read_more(next.bytes)) return {};
             break;
         case drop: client.input.consume(next.bytes); break;
@@ -42,12 +42,12 @@ unit read_request(session_state& session)
             break;
         case refuse:
             client.refuse_message(*protocol::peek_header(buffered));
-            return {.type = unit::kind::broken};
+            return {.type = request_framing::kind::broken};
         }
     }
 }
 
-unit next_segment(session_state& session, server_link& link)
+request_framing next_segment(session_state& session, server_link& link)
 {
     auto& client = session.client;
     for (;;) {
@@ -61,15 +61,15 @@ unit next_segment(session_state& session, server_link& link)
         if (header) {
             if (client.check_message(*header)) {
                 client.refuse_message(*header);
-                return {.type = unit::kind::broken};
+                return {.type = request_framing::kind::broken};
             }
-            if (header->type == 'X') return {.type = unit::kind::terminate};
+            if (header->type == 'X') return {.type = request_framing::kind::terminate};
             const bool is_copy_rest =
                 header->type == 'd' || header->type == 'c' || header->type == 'f';
             // COPY data that arrives early waits for the server's CopyInResponse. A standby never
             // sends one.
             const bool may_copy =
-                link.node() == session.lease.main_node() && !link.ledger.is_skipping();
+                link.node() == session.checkout.main_node() && !link.ledger.is_skipping();
             if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
                 send_flush(session.home(), session.work(), link);
                 return {};
@@ -79,20 +79,21 @@ unit next_segment(session_state& session, server_link& link)
                 continue;
             }
             const auto found = session.stream.next_extended(buffered, *client.settings, true);
-            if (found.type != unit::kind::none) return found;
+            if (found.type != request_framing::kind::none) return found;
             wanted = client_stream::wanted_bytes(buffered.size(), *client.settings);
         }
         if (!client.read_more(wanted)) return {};
     }
 }
 
-void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::uint32_t events)
+void note_rare_events(client& client, checkout& checkout, idle_time& idle_time,
+                      std::uint32_t events)
 {
-    if (events & event_cancel_sent) lease.remove_finished_cancels();
+    if (events & event_cancel_sent) checkout.remove_finished_cancels();
     // Give up the connection reserved for currval() if clients wait. One that starts waiting later
     // ends the reservation itself: see idle_leases.
-    if (events & event_reservation && lease.links.empty() && lease.is_slot_contended())
-        lease.end_reservation();
+    if (events & event_reservation && checkout.links.empty() && checkout.is_slot_contended())
+        checkout.end_reservation();
     if (events & event_evicted && idle_time.is_counting()) idle_time.evict();
     if (events & event_limits && idle_time.is_counting()) {
         idle_time.end();
@@ -107,7 +108,7 @@ task<> wait_for_rest(session_state& session, std::chrono::milliseconds limit)
     session.home().loop.arm(pause, limit);
     const auto events = co_await client.next_events();
     client.note(events);
-    note_idle(client, session.lease, session.idle_time, events);
+    note_idle(client, session.checkout, session.idle_time, events);
     session.stream.note_client_pause(pause.has_passed() && (events & event_client_in) == 0);
 }
 

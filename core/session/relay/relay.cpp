@@ -23,10 +23,10 @@ namespace {
 
 /// Returns true if all input of an unfinished request has been forwarded, and the client must send
 /// more. As in Pgpool-II, the idle limits do not apply to COPY data.
-bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work,
+bool is_waiting_for_client(const client_stream& stream, const session_work& work,
                            const server_link& link)
 {
-    return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&
+    return work.progress.is_open_ended() && stream.streaming_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.output.is_empty();
 }
 
@@ -35,7 +35,7 @@ void note_waiting(session_state& session, server_link& link)
 {
     // If the client has paused without a Flush, the server still buffers the end of a long row,
     // which the rest of the request would wait for.
-    if (session.work().now.is_segmented() && link.skip_bytes > 0)
+    if (session.work().progress.is_segmented() && link.skip_bytes > 0)
         send_flush(session.home(), session.work(), link);
     if (!is_waiting_for_client(session.stream, session.work(), link)) return;
     if (link.ledger.is_settled()) {
@@ -50,7 +50,7 @@ void note_waiting(session_state& session, server_link& link)
 /// lost.
 bool pump_request(session_state& session, server_link& link)
 {
-    const auto& progress = session.work().now;
+    const auto& progress = session.work().progress;
     // A reply may reopen the request: the server asks for COPY data, or skips messages up to a
     // Sync.
     if (!progress.is_open_ended() && !pump_replies(session, link)) return false;
@@ -83,15 +83,15 @@ void continue_at(relay_state& state, server_link* link)
 
 /// Retries on the primary a request whose standby has refused it, or gone down, before the client
 /// received any of the answer.
-task<> retry(session_state& session, relay_state& state, const unit& request)
+task<> retry(session_state& session, relay_state& state, const request_framing& framing)
 {
     if (session.client.is_over())
         state.now = relay_state::status::done;
     else
-        continue_at(state, co_await retry_on_primary(session, request));
+        continue_at(state, co_await retry_on_primary(session, framing));
 }
 
-task<> retry_after_loss(session_state& session, relay_state& state, const unit& request)
+task<> retry_after_loss(session_state& session, relay_state& state, const request_framing& framing)
 {
     session.client.flush();
     return_queued_to_input(session.client, session.work(), *state.link);
@@ -100,8 +100,9 @@ task<> retry_after_loss(session_state& session, relay_state& state, const unit& 
         state.now = relay_state::status::link_lost;
         co_return;
     }
-    if (co_await may_retry_after_loss(session.client, session.lease, session.work(), *state.link))
-        co_await retry(session, state, request);
+    if (co_await may_retry_after_loss(session.client, session.checkout, session.work(),
+                                      *state.link))
+        co_await retry(session, state, framing);
     else
         state.now = relay_state::status::link_lost;
 }
@@ -122,7 +123,7 @@ task<> relay_segment(session_state& session, relay_state& state)
     }
     note_waiting(session, link);
     if (forward_cancel(session, link)) co_return;
-    if (session.work().now.is_segmented() &&
+    if (session.work().progress.is_segmented() &&
         session.stream.has_partial_request(client.input.size()) && may_take_segment(client, link)) {
         co_await wait_for_rest(session);
         end_wait(session, state);
@@ -133,19 +134,19 @@ task<> relay_segment(session_state& session, relay_state& state)
 
 }  // namespace
 
-task<> relay(session_state& session, relay_state& state, const unit& request)
+task<> relay(session_state& session, relay_state& state, const request_framing& framing)
 {
     always_assert(state.is_running());
     auto& work = session.work();
     auto& link = *state.link;
     if ((!session.client.input.is_empty() || work.pipeline) && !session.stream.has_inserted_sync())
         [[unlikely]]
-        send_ahead(session, link, request);
+        send_ahead(session, link, framing);
     do {
-        if (!pump_request(session, link)) return retry_after_loss(session, state, request);
-        const bool is_answered = link.ledger.is_idle() && !work.now.is_open_ended();
+        if (!pump_request(session, link)) return retry_after_loss(session, state, framing);
+        const bool is_answered = link.ledger.is_idle() && !work.progress.is_open_ended();
         if (is_answered || session.client.is_over()) {
-            if (work.retry_buffer.is_due()) return retry(session, state, request);
+            if (work.retry_buffer.is_due()) return retry(session, state, framing);
             state.now = relay_state::status::done;
             return {};
         }
@@ -153,7 +154,7 @@ task<> relay(session_state& session, relay_state& state, const unit& request)
             suspend_idle_timeout(session);
         if (work.standby.is_idle() && link.node() == session.transaction.node())
             leave_idle_standby(session);
-        if (work.now.is_segmented()) return relay_segment(session, state);
+        if (work.progress.is_segmented()) return relay_segment(session, state);
         note_waiting(session, link);
     } while (forward_cancel(session, link));
     return {};
@@ -162,7 +163,7 @@ task<> relay(session_state& session, relay_state& state, const unit& request)
 void take_relay_events(session_state& session, relay_state& state, std::uint32_t events)
 {
     session.client.note(events);
-    note_idle(session.client, session.lease, session.idle_time, events);
+    note_idle(session.client, session.checkout, session.idle_time, events);
     end_wait(session, state);
 }
 

@@ -27,7 +27,7 @@ struct relay_state {
 /// Moves all bytes that can be moved without a wait. Returns a task if the request changes servers
 /// or has another segment; the caller awaits it. Otherwise the relay has ended or needs events.
 [[nodiscard]] runtime::task<> relay(session_state& session, relay_state& state,
-                                    const unit& request);
+                                    const request_framing& framing);
 /// Handles the events that relay() was waiting for.
 void take_relay_events(session_state& session, relay_state& state, std::uint32_t events);
 

@@ -25,11 +25,11 @@ using runtime::task;
 
 namespace {
 
-std::string_view text_of_retried(const unit_at_work& work)
+std::string_view text_of_retried(const session_work& work)
 {
-    if (work.now.is_query()) return work.retry_buffer.query_text();
-    const auto executed = std::ranges::find(work.items, 'E', &request_message::type);
-    if (executed == work.items.end() || !executed->statement) return {};
+    if (work.progress.is_query()) return work.retry_buffer.query_text();
+    const auto executed = std::ranges::find(work.request.items, 'E', &request_message::type);
+    if (executed == work.request.items.end() || !executed->statement) return {};
     return executed->statement->text;
 }
 
@@ -46,10 +46,10 @@ void clean_up_standby(session_state& session, server_link& standby)
 }
 
 /// Records the Bind and Close messages of the request again, for `node`.
-void move_portals(unit_at_work& work, int node)
+void move_portals(session_work& work, int node)
 {
     work.portals.forget_journal();
-    for (auto& item : work.items) {
+    for (auto& item : work.request.items) {
         if (!item.names_portal || item.is_broken || (item.type != 'B' && item.type != 'C'))
             continue;
         const auto name_at =
@@ -63,70 +63,71 @@ void move_portals(unit_at_work& work, int node)
 
 /// Routes a request of a transaction block to the primary. Returns false if the client is gone or
 /// has received an error.
-task<bool> continue_transaction(session_state& session, unit_route& route)
+task<bool> continue_transaction(session_state& session, request_route& route)
 {
-    if (!session.lease.main_connection() && may_move_transaction(session)) {
-        displace_transaction(session, session.work().now.node());
+    if (!session.checkout.main_connection() && may_move_transaction(session)) {
+        displace_transaction(session, session.work().progress.node());
         if (!co_await move_transaction(session)) co_return false;
     }
-    route.node = session.lease.main_node();
+    route.node = session.checkout.main_node();
     co_return true;
 }
 
 /// Ends a request that has found no server.
-void end_failed_retry(session_state& session, const unit& request,
+void end_failed_retry(session_state& session, const request_framing& framing,
                       std::span<const std::byte> messages)
 {
     auto& client = session.client;
     end_writes(client, session.effects, session.caching);  // they may be announced in memcached
     if (session.transaction.status() != 'I')
         client.send_refusal();
-    else if (!answer_refusal(session, request, messages))
+    else if (!answer_refusal(session, framing, messages))
         return;
     send_ready(session);
 }
 
 }  // namespace
 
-task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
+task<bool> may_retry_after_loss(client& client, checkout& checkout, session_work& work,
+                                server_link& link)
 {
     // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
-    const bool is_down =
-        work.retry_buffer.can_retry() && co_await is_gone_after_probe(client, lease, link.node());
+    const bool is_down = work.retry_buffer.can_retry() &&
+                         co_await is_gone_after_probe(client, checkout, link.node());
     if (client.is_over() || (!is_down && !work.retry_buffer.is_due())) co_return false;
     work.retry_buffer.schedule();
-    drop_connection(client, lease, work, link);
+    drop_connection(client, checkout, work, link);
     co_return true;
 }
 
-task<server_link*> retry_on_primary(session_state& session, const unit& request)
+task<server_link*> retry_on_primary(session_state& session, const request_framing& framing)
 {
     auto& work = session.work();
     auto& client = session.client;
     const auto messages = work.retry_buffer.begin_retry();
     session.record.tracker.forget_standby_snapshot();
-    if (auto* const standby = session.lease.connection_to(work.now.node())) {
+    if (auto* const standby = session.checkout.connection_to(work.progress.node())) {
         clean_up_standby(session, *standby);
         // The answers to later reads may be older than what the primary will show.
         const bool has_later_reads = has_queued(work);
         return_queued_to_input(client, work, *standby);
-        if (has_later_reads) drop_connection(client, session.lease, work, *standby);
+        if (has_later_reads) drop_connection(client, session.checkout, work, *standby);
     }
     client.flush();
     session.caching.recorded = nullptr;
-    work.way.plain_read = nullptr;  // the statement may write after all
+    work.request.plain_read = nullptr;  // the statement may write after all
     client.log(config::message_level::debug1,
                "retrying a read on the primary because a standby could not serve it");
     // No part of the request is on the original primary, which may have been replaced since.
     session.transaction.move_request(-1);
-    unit_route route =
+    request_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
-    if (cache && cache->shared) co_await announce_writes(session, request, true);
+    if (cache && cache->shared) co_await announce_writes(session, framing, true);
     const bool is_in_transaction = session.transaction.status() != 'I';
-    const bool begins = work.now.has_sent_deferred_begin;
-    work.now.has_commit_mark = false;
+    const bool begins = work.progress.has_sent_deferred_begin;
+    work.progress.has_commit_mark = false;
     server_link* link = nullptr;
     if (begins)
         link = co_await move_to_next_primary(session);
@@ -135,23 +136,23 @@ task<server_link*> retry_on_primary(session_state& session, const unit& request)
     if (!link && !client.is_over()) co_await fail_after_local_error(session);
     if (client.is_over()) co_return nullptr;
     if (!link) {
-        end_failed_retry(session, request, messages);
+        end_failed_retry(session, framing, messages);
         co_return nullptr;
     }
-    if (work.way.reason == routing::reason::read_balanced) {
-        work.way.reason = work.retry_buffer.was_rejected_as_write()
-                              ? routing::reason::remembered_write
-                              : routing::reason::no_standby;
+    if (work.request.reason == routing::reason::read_balanced) {
+        work.request.reason = work.retry_buffer.was_rejected_as_write()
+                                  ? routing::reason::remembered_write
+                                  : routing::reason::no_standby;
     }
     work.timer.retry(session.home().loop.now());
     enter_request(work);
-    work.now.send_to(link->node());
+    work.progress.send_to(link->node());
     session.transaction.move_request(link->node());
     if (begins) queue_begin(session, *link);
-    if (request.type == unit::kind::query) {
-        send_query(session, *link, request, messages);
+    if (framing.type == request_framing::kind::query) {
+        send_query(session, *link, framing, messages);
     } else {
-        if (work.way.is_single_statement)
+        if (work.request.is_single_statement)
             record_portal(session.transaction, work, link->node());
         else if (is_in_transaction)
             move_portals(work, link->node());
@@ -161,9 +162,9 @@ task<server_link*> retry_on_primary(session_state& session, const unit& request)
     co_return link;
 }
 
-void remember_refusal(const client& client, const session_record& record, const unit_at_work& work)
+void remember_refusal(const client& client, const session_record& record, const session_work& work)
 {
-    if (!work.now.has_failed() && !client.is_over())
+    if (!work.progress.has_failed() && !client.is_over())
         remember_write(client, record, text_of_retried(work));
 }
 

@@ -40,7 +40,7 @@ task<bool> await_segment_replies(session_state& session, server_link& link)
         can_continue = pump_replies(session, link) && !client.is_over();
         // After a CopyInResponse, the server waits for the client's next message.
         return !can_continue || link.ledger.is_settled() || link.ledger.is_skipping() ||
-               session.work().now.is_streaming();
+               session.work().progress.is_streaming();
     };
     co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
     // The caller's next pump() detects the loss.
@@ -50,9 +50,9 @@ task<bool> await_segment_replies(session_state& session, server_link& link)
 
 /// Returns a connection for a part of a request that must go to another node. Returns null if the
 /// client has received an error or is gone.
-task<server_link*> connection_for_segment(session_state& session, unit_route& route)
+task<server_link*> connection_for_segment(session_state& session, request_route& route)
 {
-    auto* next_connection = session.lease.connection_to(route.node);
+    auto* next_connection = session.checkout.connection_to(route.node);
     const bool serves_request = next_connection && next_connection->ledger.awaits_sync() &&
                                 next_connection->ledger.is_settled();
     if (!serves_request) next_connection = ready_connection(session, route.node);
@@ -61,22 +61,23 @@ task<server_link*> connection_for_segment(session_state& session, unit_route& ro
 }
 
 /// Answers a pgtorii command that follows messages for a server. If it fails, the server's part of
-/// the request fails too. An empty `request` stands for a Query.
-task<> serve_command_segment(session_state& session, server_link& link, const unit& request)
+/// the request fails too. An empty `framing` stands for a Query.
+task<> serve_command_segment(session_state& session, server_link& link,
+                             const request_framing& framing)
 {
     auto& work = session.work();
-    work.now.awaits_bind = false;
+    work.progress.awaits_bind = false;
     if (!co_await await_segment_replies(session, link) || !may_take_segment(session.client, link))
         co_return;
-    auto answer = request.bytes == 0 ? answer_command_query(session)
-                                     : answer_command_messages(session, request);
+    auto answer = framing.bytes == 0 ? answer_command_query(session)
+                                     : answer_command_messages(session, framing);
     if (co_await answer || session.client.is_over()) co_return;
-    work.now.fail();
+    work.progress.fail();
     session.record.tracker.failed();
     internal_messages{session.home(), link}
         .only_parse("pgtorii: another part of this request has failed")
         .send();
-    work.now.send_to(link.node());
+    work.progress.send_to(link.node());
     (void)co_await await_segment_replies(session, link);
 }
 
@@ -93,15 +94,15 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
     auto& client = session.client;
     const served_segment nothing{&link, false};
     const served_segment stopped{&link, true};
-    session.work().way.has_waited = false;
+    session.work().request.has_waited = false;
     if (has_pending_state_change(session.work(), link) &&
         !co_await await_segment_replies(session, link))
         co_return stopped;
     auto segment = next_segment(session, link);
     switch (segment.type) {
-    case unit::kind::none: co_return nothing;
-    case unit::kind::broken: client.is_ending = true; co_return nothing;
-    case unit::kind::terminate:
+    case request_framing::kind::none: co_return nothing;
+    case request_framing::kind::broken: client.is_ending = true; co_return nothing;
+    case request_framing::kind::terminate:
         client.log_received(client.input.bytes().first(protocol::frame_header::size));
         client.is_gone = true;
         co_return nothing;
@@ -112,7 +113,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
         co_return stopped;
     }
     session.causal.take_ticket(session.record.tracker);
-    session.work().way.catalog_revision = client.catalog().revision();
+    session.work().request.catalog_revision = client.catalog().revision();
     auto route = analyze_and_route(session, segment);
     if (must_wait(session, route)) {
         // An error from the wait must not overtake the replies to earlier messages.
@@ -133,12 +134,12 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
         (void)co_await await_segment_replies(session, link);
         co_return stopped;
     }
-    if (session.work().way.is_command) {
+    if (session.work().request.is_command) {
         co_await serve_command_segment(session, link, segment);
         co_return stopped;
     }
     client.log_received(client.input.bytes().first(segment.bytes));
-    if (std::exchange(session.work().now.awaits_bind, false) && !link.ledger.is_skipping()) {
+    if (std::exchange(session.work().progress.awaits_bind, false) && !link.ledger.is_skipping()) {
         // After a cache hit only the Sync is left, which the next call serves.
         if (co_await answer_after_describe(session, segment, route, link)) co_return stopped;
         if (client.is_over()) co_return nothing;
@@ -170,7 +171,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
             co_return served_segment{};
         }
     }
-    session.work().way.reason = route.choice.reason;
+    session.work().request.reason = route.choice.reason;
     send_request(session, *next_connection, segment);
     co_return served_segment{next_connection, true};
 }

@@ -33,14 +33,14 @@ void prepare_embedded_query(session_state& session, server_link& link)
     auto& work = session.work();
     if (link.ledger.is_skipping() || session.transaction.status() == 'E') return;
     for (const auto& name :
-         foreign_statements(session.record, session.lease, work, link, *work.facts))
+         foreign_statements(session.record, session.checkout, work, link, *work.request.facts))
         internal_messages{session.home(), link}.drop_statement(name).send();
-    if (needs_earlier_snapshot(session.record, session.transaction, *work.facts))
+    if (needs_earlier_snapshot(session.record, session.transaction, *work.request.facts))
         take_snapshot_in_request(session.home(), link);
-    if (must_discard_sequences(session, link, work.facts))
+    if (must_discard_sequences(session, link, work.request.facts))
         discard_sequences_in_request(session.home(), link);
     work.needed_statements.clear();
-    for (const auto& each : work.facts->statements)
+    for (const auto& each : work.request.facts->statements)
         require_named_statements(session.client, session.record, work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
         if (lacks_statement(session.record, link, *each, each->name))
@@ -50,29 +50,29 @@ void prepare_embedded_query(session_state& session, server_link& link)
 
 /// Sends the part that has arrived of a Query inside an extended request, which ends that request.
 /// Returns false if the Query must wait.
-bool forward_query(session_state& session, server_link& link, const unit& query)
+bool forward_query(session_state& session, server_link& link, const request_framing& query)
 {
     auto& work = session.work();
     auto& client = session.client;
     const auto bytes = client.input.bytes().first(query.bytes);
     if (is_command_query(client)) {
-        work.now.send_to(link.node());
-        work.now.continue_in_segments(true);
+        work.progress.send_to(link.node());
+        work.progress.continue_in_segments(true);
         return false;
     }
-    work.facts = session.home().unreadable_facts;
+    work.request.facts = session.home().unreadable_facts;
     if (const auto sql = whole_query_text(bytes);
         sql && analyze(client, work, *sql)->uses_process_ids) {
         look_up_for_query(client, session.record, work, *sql);
-        work.question = nullptr;
+        work.request.question = nullptr;
         if (awaits_session_lookup(work)) return false;
     }
     client.log_received(bytes);
-    if (session.lease.links.size() > 1) end_request_elsewhere(session, &link);
+    if (session.checkout.links.size() > 1) end_request_elsewhere(session, &link);
     prepare_embedded_query(session, link);
-    work.way.reason = routing::reason::multi_statement;
-    work.now.statement_index = 0;
-    work.now.has_embedded_query = true;
+    work.request.reason = routing::reason::multi_statement;
+    work.progress.statement_index = 0;
+    work.progress.has_embedded_query = true;
     work.commit.give_up();
     send_query(session, link, query, bytes);
     client.input.consume(query.bytes);
@@ -102,14 +102,14 @@ bool refuse_if_invalid(session_state& session, const server_link& link,
     // The server would reject such a message too, unless the COPY has already failed. Then it would
     // run the message, which would belong to no request: its replies and its effects on the session
     // could reach the next client.
-    const auto& progress = session.work().now;
+    const auto& progress = session.work().progress;
     const bool is_in_copy = link.ledger.awaits_copy_data() || progress.is_query() ||
                             (progress.has_failed() && link.ledger.may_have_ignored_syncs());
     const bool interrupts_copy =
         is_in_copy && types_during_copy.find(header.type) == std::string_view::npos;
     if (!is_malformed && !interrupts_copy) return false;
     client.is_ending = true;
-    if (session.lease.has_partial_reply()) return true;
+    if (session.checkout.has_partial_reply()) return true;
     if (is_malformed) {
         client.refuse_message(header);
     } else {
@@ -151,7 +151,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     const auto available = std::min(buffered.size(), header.total());
     const bool is_whole = available == header.total();
     bool is_written = false;
-    work.way.catalog_revision = client.catalog().revision();
+    work.request.catalog_revision = client.catalog().revision();
     switch (header.type) {
     case 'X':
         client.log_received(buffered.first(available));
@@ -162,13 +162,14 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     case 'f':
         client.log_received(buffered.first(available));
         link.ledger.copy_ended();
-        if (work.now.is_query() && is_whole) work.now.end_query();
+        if (work.progress.is_query() && is_whole) work.progress.end_query();
         break;
     case 'Q':
-        return forward_query(session, link,
-                             {.type = unit::kind::query, .bytes = available, .is_whole = is_whole});
+        return forward_query(
+            session, link,
+            {.type = request_framing::kind::query, .bytes = available, .is_whole = is_whole});
     default: {
-        if (work.now.is_query()) {
+        if (work.progress.is_query()) {
             // This is a Flush or a Sync, which the server ignores while a simple COPY takes data.
             client.input.consume(available);
             return true;
@@ -181,18 +182,18 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         }
         if (is_whole && !link.ledger.awaits_copy_data() && is_for_command(work, item))
             [[unlikely]] {
-            work.now.send_to(link.node());
-            work.now.continue_in_segments(true);
+            work.progress.send_to(link.node());
+            work.progress.continue_in_segments(true);
             return false;
         }
         if (work.process_ids && awaits_session_lookup(work)) return false;
         client.log_received(buffered.first(available));
-        if (work.now.has_executed) item.reason = routing::reason::multi_statement;
+        if (work.progress.has_executed) item.reason = routing::reason::multi_statement;
         apply_message(work, item);
         work.portals.place(link.node());
         prepare_for_message(session, link, item, {});
         if (work.commit.is_enabled()) mark_before_message(session, link, item, {});
-        note_message_sent(session, link, item, link.node() != session.lease.main_node());
+        note_message_sent(session, link, item, link.node() != session.checkout.main_node());
         is_written = is_renamed(item);
         if (is_written)
             write_renamed(session.home(), link, item, client.input.bytes().first(available));
@@ -201,7 +202,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
             send_internal_describe(session.home(), work, link, item.statement);
         }
         // Like a Query, a FunctionCall ends its request with its last byte.
-        if (header.type == 'F' && !is_whole) work.now.sent_query(true);
+        if (header.type == 'F' && !is_whole) work.progress.sent_query(true);
         break;
     }
     }
@@ -220,7 +221,7 @@ bool forward_client(session_state& session, server_link& link)
     auto& stream = session.stream;
     bool has_read = false;
     bool has_progressed = false;
-    while (work.now.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
+    while (work.progress.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
            link.ledger.size() < ledger_size_max && !client.is_gone) {
         const auto buffered = client.input.bytes();
         if (const auto count = stream.take_dropped(buffered.size())) {
@@ -234,9 +235,9 @@ bool forward_client(session_state& session, server_link& link)
             read_long_text(session, buffered.first(count));
             client.input.consume(count);
             has_progressed = true;
-            if (stream.streaming_bytes() == 0 && work.now.is_query() &&
+            if (stream.streaming_bytes() == 0 && work.progress.is_query() &&
                 !link.ledger.awaits_copy_data())
-                work.now.end_query();
+                work.progress.end_query();
             continue;
         }
         const auto header = protocol::peek_header(buffered);
@@ -268,7 +269,7 @@ bool forward_client(session_state& session, server_link& link)
     }
     // Flush every connection, because a Sync may be queued on the others too. pump() sends any
     // remainder.
-    for (const auto& each : session.lease.links) (void)each->flush();
+    for (const auto& each : session.checkout.links) (void)each->flush();
     return has_progressed;
 }
 
@@ -276,7 +277,7 @@ bool forward_client(session_state& session, server_link& link)
 
 bool pump(session_state& session, server_link& link)
 {
-    const auto& progress = session.work().now;
+    const auto& progress = session.work().progress;
     return pump_connection(session, link, [&] {
         return progress.is_streaming() && link.output.size() < server_link::output_bytes_max &&
                forward_client(session, link);

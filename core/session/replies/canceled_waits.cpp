@@ -16,7 +16,7 @@ constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
 bool may_wait_for_standbys(session_state& session, const server_link& link)
 {
     return session.cluster().view->is_synchronous && session.record.tracker.unit_may_commit() &&
-           link.node() == session.lease.main_node() && !session.work().internal.is_reading();
+           link.node() == session.checkout.main_node() && !session.work().internal.is_reading();
 }
 
 }  // namespace
@@ -24,7 +24,7 @@ bool may_wait_for_standbys(session_state& session, const server_link& link)
 void note_cancel_sent(session_state& session, const server_link& link)
 {
     if (may_wait_for_standbys(session, link))
-        session.work().now.commit_wait.note(commit_wait::sign::cancel_sent);
+        session.work().progress.commit_wait.note(commit_wait::sign::cancel_sent);
 }
 
 void cancel_statement(session_state& session, server_link& link)
@@ -32,14 +32,14 @@ void cancel_statement(session_state& session, server_link& link)
     note_cancel_sent(session, link);
     // The server may have reached any of the queued requests.
     if (session.work().pipeline) session.work().pipeline->note_cancel();
-    session.lease.cancel(link);
+    session.checkout.cancel(link);
 }
 
 void note_slow_commit(session_state& session, const server_link& link)
 {
     if (session.home().loop.now() - link.last_request_at >= fixed_limits.slow_commit &&
         may_wait_for_standbys(session, link))
-        session.work().now.commit_wait.note(commit_wait::sign::slow);
+        session.work().progress.commit_wait.note(commit_wait::sign::slow);
 }
 
 bool inspect_commit_reply(session_state& session, std::span<const std::byte> earlier,
@@ -47,15 +47,15 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
 {
     auto& work = session.work();
     auto& client = session.client;
-    if (client.is_over() && work.now.commit_wait.is_holding()) return false;
+    if (client.is_over() && work.progress.commit_wait.is_holding()) return false;
     const auto header = *protocol::peek_header(message);
     const auto body = message.subspan(protocol::frame_header::size);
     auto text = protocol::as_text(body);
     text = header.type == 'E' ? protocol::read_error(body).sqlstate.value_or("")
                               : text.substr(0, text.find('\0'));
-    const bool is_last = !work.facts || work.now.has_embedded_query ||
-                         work.now.statement_index + 1 >= work.facts->statements.size();
-    auto next = work.now.commit_wait;
+    const bool is_last = !work.request.facts || work.progress.has_embedded_query ||
+                         work.progress.statement_index + 1 >= work.request.facts->statements.size();
+    auto next = work.progress.commit_wait;
     const bool was_holding = next.is_holding();
     if (!was_holding) work.unconfirmed_replies.clear();
     const auto action = next.on(
@@ -63,14 +63,14 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
          .text = text,
          .ends_query = reply.kind == protocol::expected_kind::query && is_last,
          .answers_sync = reply.kind == protocol::expected_kind::sync,
-         .has_failed = work.now.has_failed(),
-         .can_wait = !work.now.is_open_ended() && !has_queued(work) &&
+         .has_failed = work.progress.has_failed(),
+         .can_wait = !work.progress.is_open_ended() && !has_queued(work) &&
                      work.unconfirmed_replies.size() + header.total() <= unconfirmed_bytes_max});
     if (!was_holding && action == commit_wait::action::pass) return false;
 
     pass(client, session.caching, work, earlier);
     session.caching.recorded = nullptr;
-    work.now.commit_wait = next;
+    work.progress.commit_wait = next;
     if (action == commit_wait::action::give_up) end_unconfirmed(client, work);
     if (action == commit_wait::action::pass) {
         const auto held = std::exchange(work.unconfirmed_replies, {});
@@ -79,7 +79,7 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
     return true;
 }
 
-void end_unconfirmed(client& client, unit_at_work& work)
+void end_unconfirmed(client& client, session_work& work)
 {
     work.unconfirmed_replies = std::string{};
     const auto error = unconfirmed_commit_error();

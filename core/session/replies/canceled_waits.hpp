@@ -27,6 +27,6 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
                           std::span<const std::byte> message, const protocol::step& reply);
 
 /// Discards the held replies, and ends the session with SQLSTATE 08007.
-void end_unconfirmed(client& client, unit_at_work& work);
+void end_unconfirmed(client& client, session_work& work);
 
 }  // namespace pgtorii::core

@@ -12,17 +12,17 @@
 namespace pgtorii::core {
 
 /// Sends the held replies. The request can then no longer be retried.
-inline void release_held_replies(client& client, unit_at_work& work)
+inline void release_held_replies(client& client, session_work& work)
 {
     work.retry_buffer.release([&](std::span<const std::byte> held) { client.send(held); });
 }
 
 /// Sends replies to the client, or holds them while a retry is possible.
-inline void pass(client& client, cache_state& caching, unit_at_work& work,
+inline void pass(client& client, cache_state& caching, session_work& work,
                  std::span<const std::byte> bytes)
 {
     auto& retry_buffer = work.retry_buffer;
-    if (work.now.commit_wait.is_holding()) [[unlikely]] {
+    if (work.progress.commit_wait.is_holding()) [[unlikely]] {
         if (!client.is_over()) work.unconfirmed_replies += protocol::as_text(bytes);
         return;
     }
@@ -42,7 +42,7 @@ inline protocol::pg_error take_loss_error(client& client, int node)
 }
 
 /// Replaces the current reply by the error that the transaction was lost with this node.
-inline void report_rollback(client& client, unit_at_work& work, int node)
+inline void report_rollback(client& client, session_work& work, int node)
 {
     const auto error = take_loss_error(client, node);
     work.tell_instead(error);

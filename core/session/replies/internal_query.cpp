@@ -58,7 +58,7 @@ task<std::optional<std::string>> run_state_query(session_state& session, server_
     auto& prefetched = session.work().prefetched;
     const auto known =
         std::ranges::find(prefetched, sql, &std::pair<std::string, std::string>::first);
-    if (known == prefetched.end() || &link != session.lease.main_connection()) {
+    if (known == prefetched.end() || &link != session.checkout.main_connection()) {
         const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
         co_return result ? std::optional{result.value()} : std::nullopt;
     }

@@ -17,6 +17,6 @@ bool take_marked_reply(session_state& session, server_link& link,
                        bool is_for_client);
 
 /// Sends the held replies before an error, without the CommandComplete that it replaces.
-void send_results_before_error(client& client, cache_state& caching, unit_at_work& work);
+void send_results_before_error(client& client, cache_state& caching, session_work& work);
 
 }  // namespace pgtorii::core

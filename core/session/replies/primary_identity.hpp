@@ -8,10 +8,11 @@ namespace pgtorii::core {
 
 /// Returns true if the primary's current run must be queried before the next transaction on this
 /// connection.
-inline bool lacks_primary_run(const client& client, const lease& lease, const server_link& link)
+inline bool lacks_primary_run(const client& client, const checkout& checkout,
+                              const server_link& link)
 {
     return client.settings->resolve_commits && !link.run && link.status == 'I' &&
-           link.node() == lease.main_node() && !lease.is_exclusive &&
+           link.node() == checkout.main_node() && !checkout.is_exclusive &&
            client.home.loop.now() >= link.next_run_query_at;
 }
 

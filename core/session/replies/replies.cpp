@@ -9,12 +9,12 @@
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/canceled_waits.hpp"
+#include "core/session/replies/completed_statement.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/interrupted_result.hpp"
 #include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
 #include "core/session/replies/session_signals.hpp"
-#include "core/session/replies/statement_effects.hpp"
 #include "core/session/replies/transaction_end.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
@@ -58,7 +58,7 @@ constexpr bool prevents_retry(char type)
 }
 
 /// Returns true if the client receives the notice.
-bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> body,
+bool on_notice(client& client, session_work& work, std::span<const std::byte> body,
                const protocol::step& reply, bool is_internal_reply)
 {
     const auto notice = protocol::read_error(body);
@@ -69,7 +69,7 @@ bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> bo
         if (is_internal) {
             if (auto* const result = work.internal.result()) result->was_wait_canceled = true;
         } else {
-            work.now.commit_wait.note(commit_wait::sign::warning);
+            work.progress.commit_wait.note(commit_wait::sign::warning);
             if (work.retry_buffer.can_retry()) release_held_replies(client, work);
         }
     }
@@ -93,7 +93,7 @@ constexpr bool is_inspected(char type)
 }
 
 /// Records the result type from a RowDescription or NoData.
-void note_described(unit_at_work& work, server_link& link, char type,
+void note_described(session_work& work, server_link& link, char type,
                     std::span<const std::byte> body, const protocol::step& reply)
 {
     using protocol::expected_kind;
@@ -120,18 +120,19 @@ void note_described(unit_at_work& work, server_link& link, char type,
 
 /// Returns true if a RESET has caused this ParameterStatus for application_name. PostgreSQL 13
 /// sends it while the statement runs, later versions at the end of the request.
-bool reports_reset(unit_at_work& work, const protocol::step& reply)
+bool reports_reset(session_work& work, const protocol::step& reply)
 {
     using routing::setting_change;
     const routing::statement_facts* running = nullptr;
     if (reply.kind == protocol::expected_kind::execute) {
         const auto* const statement = work.executes.find(reply.tag);
         if (statement && *statement && (*statement)->facts) running = &(*statement)->facts->first();
-    } else if (work.now.is_query() && work.now.has_effects && !work.now.has_failed() &&
-               work.facts && work.now.statement_index < work.facts->statements.size()) {
-        running = &work.facts->statements[work.now.statement_index];
+    } else if (work.progress.is_query() && work.progress.has_effects &&
+               !work.progress.has_failed() && work.request.facts &&
+               work.progress.statement_index < work.request.facts->statements.size()) {
+        running = &work.request.facts->statements[work.progress.statement_index];
     }
-    const bool was_reset = std::exchange(work.now.resets_application_name, false);
+    const bool was_reset = std::exchange(work.progress.resets_application_name, false);
     if (!running) return was_reset;
     return running->change != setting_change::none && running->change != setting_change::set &&
            running->change != setting_change::set_local;
@@ -140,12 +141,12 @@ bool reports_reset(unit_at_work& work, const protocol::step& reply)
 /// Handles a ParameterStatus for application_name, which is not kept in session_settings. On a
 /// shared connection RESET restores the name of the client that opened it, and the server reports
 /// every change anyway. Returns true to forward the message.
-bool on_application_name(client& client, const lease& lease, unit_at_work& work, server_link& link,
-                         std::string_view value, const protocol::step& reply)
+bool on_application_name(client& client, const checkout& checkout, session_work& work,
+                         server_link& link, std::string_view value, const protocol::step& reply)
 {
     link.application_name = value;
     if ((work.internal.is_reading() && !work.internal.reports_parameters()) ||
-        &link != lease.main_connection())
+        &link != checkout.main_connection())
         return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;
@@ -162,7 +163,7 @@ bool on_application_name(client& client, const lease& lease, unit_at_work& work,
 
 /// Gives a session's own notifications the process ID that its client received at login. Returns
 /// true to forward the message unchanged.
-bool on_notification(const client& client, unit_at_work& work, const server_link& link,
+bool on_notification(const client& client, session_work& work, const server_link& link,
                      std::span<const std::byte> body)
 {
     if (body.size() < sizeof link.backend_pid) return true;
@@ -189,10 +190,10 @@ bool on_parameter(session_state& session, server_link& link, std::span<const std
     const auto parameter = protocol::read_parameter_status(body);
     if (!parameter) return false;
     if (parameter->name == "application_name")
-        return on_application_name(session.client, session.lease, session.work(), link,
+        return on_application_name(session.client, session.checkout, session.work(), link,
                                    parameter->value, reply);
     link.may_have_odd_settings = true;
-    session.lease.note_role(link.node(), parameter->name, parameter->value);
+    session.checkout.note_role(link.node(), parameter->name, parameter->value);
     // At any Sync, even an internal one, the server reports changes made by the client's
     // statements.
     const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
@@ -204,8 +205,8 @@ bool on_parameter(session_state& session, server_link& link, std::span<const std
     session.work().commit.has_reported_parameter = true;
     if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
         parameter->name == "IntervalStyle")
-        note_text_setting_changed(session.record, session.lease);
-    const bool is_main = &link == session.lease.main_connection();
+        note_text_setting_changed(session.record, session.checkout);
+    const bool is_main = &link == session.checkout.main_connection();
     const bool reveals_standby =
         parameter->name == "in_hot_standby" || parameter->name == "default_transaction_read_only";
     return is_main || !reveals_standby;
@@ -234,9 +235,11 @@ void on_completed(session_state& session, server_link& link, const protocol::ste
     };
     if (reply.kind == protocol::expected_kind::query ||
         reply.consumer == consumer::converted_query) {
-        const auto index = work.now.statement_index++;
-        if (!work.now.has_effects || !work.facts || index >= work.facts->statements.size()) return;
-        const auto& facts = work.facts->statements[index];
+        const auto index = work.progress.statement_index++;
+        if (!work.progress.has_effects || !work.request.facts ||
+            index >= work.request.facts->statements.size())
+            return;
+        const auto& facts = work.request.facts->statements[index];
         std::string_view text = work.effects_text;
         // Length zero means up to the end of the text.
         text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
@@ -272,17 +275,18 @@ bool on_ready(session_state& session, server_link& link, char status)
     work.parses.clear();
     // A Query before the Sync has dropped the unnamed statement, whose ParseComplete came later
     // than it was sent.
-    if (work.now.has_embedded_query && work.now.is_query()) record.prepared.remove(std::string{});
+    if (work.progress.has_embedded_query && work.progress.is_query())
+        record.prepared.remove(std::string{});
     if (status == 'E') work.portals.undo_unanswered();
     work.portals.forget_journal();
-    const bool is_main = &link == session.lease.main_connection();
-    if (work.now.has_failed_on_main() && !is_main) {
-        work.now.hold_ready_for_abort();
+    const bool is_main = &link == session.checkout.main_connection();
+    if (work.progress.has_failed_on_main() && !is_main) {
+        work.progress.hold_ready_for_abort();
         return false;
     }
     if (link.residue.has(residue::read_transaction) && !is_main) {
         if (status == 'E') {
-            work.now.hold_ready_for_abort();
+            work.progress.hold_ready_for_abort();
             return false;
         }
         if (transaction.is_deferred())
@@ -316,18 +320,19 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         if (!is_internal_reply && link.ledger.owes_client_results()) [[unlikely]]
             return true;
         link.status = *status;
-        link.note_unit_end(work.now.has_failed());
+        link.note_unit_end(work.progress.has_failed());
         // The custom settings of a request that follows an internal query are recorded, but not yet
         // defined.
-        if (is_internal_reply && !link.ledger.is_idle() && !work.now.has_failed()) return false;
-        if (work.now.has_failed())
+        if (is_internal_reply && !link.ledger.is_idle() && !work.progress.has_failed())
+            return false;
+        if (work.progress.has_failed())
             link.custom_names.doubt(link.names_before, session.record.custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
         if (is_internal_reply) return false;
         // Later messages must not join a failed COPY's request: their effects would count as rolled
         // back.
-        if (work.now.is_open_ended() && link.ledger.is_idle()) [[unlikely]]
-            work.now.end_failed_copy(session.stream.streaming_bytes() > 0);
+        if (work.progress.is_open_ended() && link.ledger.is_idle()) [[unlikely]]
+            work.progress.end_failed_copy(session.stream.streaming_bytes() > 0);
         if (work.timer.has_sole())
             work.timer.record_sole(session.home().loop.now(),
                                    session.home().figures.statement_time);
@@ -362,7 +367,8 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     case '3':
         work.closes.answered(reply.tag, [&](const prepared_ptr& closed) {
             work.portals.note_answered('C', reply.tag);
-            if (!is_internal_reply && closed) note_closed(session.record, session.lease, *closed);
+            if (!is_internal_reply && closed)
+                note_closed(session.record, session.checkout, *closed);
         });
         return !is_internal_reply;
     case 's':
@@ -384,7 +390,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     case 'S': return on_parameter(session, link, body, reply);
     case 'N': return on_notice(session.client, work, body, reply, is_internal_reply);
     case 'A':
-        if (auto* const listener = session.lease.listener(); listener && listener->transfer) {
+        if (auto* const listener = session.checkout.listener(); listener && listener->transfer) {
             listener->transfer->add(protocol::as_text(body));
             return false;
         }
@@ -392,7 +398,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     case 'G':
         // COPY FROM STDIN: the client's data belongs to this request. An extended request needs
         // another Sync after it.
-        if (!is_internal_reply && link.ledger.awaits_copy_data()) work.now.begin_copy_in();
+        if (!is_internal_reply && link.ledger.awaits_copy_data()) work.progress.begin_copy_in();
         return !is_internal_reply;
     default: return !is_internal_reply;
     }
@@ -400,7 +406,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
 
 /// Forwards replies when log_backend_messages is on or notices are held. Notices must precede
 /// ReadyForQuery, after which the client reads nothing until its next request.
-void forward_and_log(client& client, cache_state& caching, unit_at_work& work, server_link& link,
+void forward_and_log(client& client, cache_state& caching, session_work& work, server_link& link,
                      std::span<const std::byte> passed, std::span<const std::byte> logged)
 {
     constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
@@ -418,7 +424,7 @@ void forward_and_log(client& client, cache_state& caching, unit_at_work& work, s
 }
 
 /// Returns true if the connection's next reply belongs to a request that is still queued.
-bool is_between_requests(const unit_at_work& work, const server_link& link)
+bool is_between_requests(const session_work& work, const server_link& link)
 {
     return has_queued(work) && link.node() == work.pipeline->node() && link.ledger.is_idle();
 }
@@ -476,14 +482,14 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         if (work.retry_buffer.can_retry() && prevents_retry(header->type) &&
             reply.what == protocol::verdict::forward)
             release_held_replies(client, work);
-        if (work.now.commit_wait.is_suspected() && reply.what == protocol::verdict::forward &&
+        if (work.progress.commit_wait.is_suspected() && reply.what == protocol::verdict::forward &&
             inspect_commit_reply(session, bytes.subspan(unsent_from, at - unsent_from),
                                  bytes.subspan(at, available), reply)) [[unlikely]]
             unsent_from = at;
         bool is_for_client = header->type == 'D' && reply.what == protocol::verdict::forward
                                  ? true
                                  : on_reply(session, link, header->type, body, reply);
-        if (work.now.has_commit_mark) [[unlikely]] {
+        if (work.progress.has_commit_mark) [[unlikely]] {
             pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
             is_for_client = take_marked_reply(session, link, bytes.subspan(at, available), reply,
@@ -539,7 +545,7 @@ void apply_saved_replies(session_state& session, server_link& link)
     if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
     client.is_mid_message = true;
     const auto used = scan_replies(session, link, pipeline.replies());
-    client.is_mid_message = session.lease.has_partial_reply();
+    client.is_mid_message = session.checkout.has_partial_reply();
     if (!used) link.residue.add(residue::lost);
     pipeline.consume_replies(used.value_or(pipeline.replies().size()));
     if (!is_between_requests(session.work(), link)) {
@@ -568,12 +574,12 @@ bool read_replies(session_state& session, server_link& link)
     auto bytes = scratch.first(carried + *bytes_read);
     // An ErrorResponse ends with a zero byte, and a ReadyForQuery never does.
     if (bytes.back() == std::byte{0} && link.skip_bytes == 0 &&
-        session.work().retry_buffer.can_retry() && link.node() == session.work().now.node())
+        session.work().retry_buffer.can_retry() && link.node() == session.work().progress.node())
         [[unlikely]]
         bytes = remove_interrupted_result(bytes);
     client.is_mid_message = true;
     const auto used = scan_replies(session, link, bytes);
-    client.is_mid_message = session.lease.has_partial_reply();
+    client.is_mid_message = session.checkout.has_partial_reply();
     if (!used) return false;
     if (is_between_requests(session.work(), link)) [[unlikely]]
         session.work().pipeline->save_replies(bytes.subspan(*used));

@@ -21,7 +21,7 @@ bool pump_connection(session_state& session, server_link& link, Feed feed)
     auto& client = session.client;
     auto& work = session.work();
     // A hung server sends nothing, so rely on the health check's result.
-    if (link.residue.has(residue::lost) || session.lease.is_dead(link)) return false;
+    if (link.residue.has(residue::lost) || session.checkout.is_dead(link)) return false;
     for (int round = 0;; ++round) {
         if (!link.flush()) return false;
         bool has_progressed = feed();
@@ -31,7 +31,8 @@ bool pump_connection(session_state& session, server_link& link, Feed feed)
             if (!read_replies(session, link)) return false;
             has_progressed = true;
         }
-        if (!has_progressed || (link.ledger.is_idle() && !work.now.is_open_ended())) return true;
+        if (!has_progressed || (link.ledger.is_idle() && !work.progress.is_open_ended()))
+            return true;
         if (round == read_count_max) {
             client.events.yield(event_server_in);
             return true;

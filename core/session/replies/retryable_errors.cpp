@@ -10,21 +10,21 @@ namespace pgtorii::core {
 namespace {
 
 /// Remembers the statement that a standby has refused or, if that is not known, all candidates.
-void remember_refused(const client& client, const session_record& record, const unit_at_work& work,
+void remember_refused(const client& client, const session_record& record, const session_work& work,
                       const prepared_ptr* statement)
 {
     const bool is_known = statement && *statement;
-    const auto facts = is_known ? (*statement)->facts : work.facts;
+    const auto facts = is_known ? (*statement)->facts : work.request.facts;
     if (facts && facts->first().kind == routing::statement_kind::cursor) {
         remember_writes(client, record,
                         work.portals.statements_on_other_nodes(client.cluster().view->primary));
     } else if (is_known) {
         remember_write(client, record, (*statement)->text);
-    } else if (work.now.is_query()) {
+    } else if (work.progress.is_query()) {
         const auto whole = work.retry_buffer.query_text();
         remember_write(client, record, whole.empty() ? work.running_statement() : whole);
     } else {
-        for (const auto& each : work.items) {
+        for (const auto& each : work.request.items) {
             if (each.type == 'E' && each.statement)
                 remember_write(client, record, each.statement->text);
         }
@@ -37,7 +37,7 @@ void remember_refused(const client& client, const session_record& record, const 
 /// Handles a cursor that the primary cannot find because it is open on a standby. Only FETCH, MOVE
 /// and CLOSE are routed there, not WHERE CURRENT OF or functions that take a cursor name. The
 /// cursor's query goes to the primary from now on, and the client gets a retryable error.
-void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
+void report_cursor_on_standby(client& client, const session_record& record, session_work& work,
                               const server_link& link, const protocol::error_fields& fields)
 {
     const auto standby_statements = work.portals.statements_on_other_nodes(link.node());
@@ -57,7 +57,7 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
 
 }  // namespace
 
-void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& fields,
+void report_as_retryable(client& client, session_work& work, const protocol::error_fields& fields,
                          std::string_view detail, std::string_view hint)
 {
     auto error = fields.to_error();
@@ -69,14 +69,14 @@ void report_as_retryable(client& client, unit_at_work& work, const protocol::err
 }
 
 void remember_interrupted_fetch(const client& client, const session_record& record,
-                                const unit_at_work& work)
+                                const session_work& work)
 {
-    if (work.way.reason == routing::reason::portal_place)
+    if (work.request.reason == routing::reason::portal_place)
         remember_writes(client, record,
                         work.portals.statements_on_other_nodes(client.cluster().view->primary));
 }
 
-void report_standby_error(client& client, const session_record& record, unit_at_work& work,
+void report_standby_error(client& client, const session_record& record, session_work& work,
                           const protocol::error_fields& fields, const prepared_ptr* statement)
 {
     const auto kind =
@@ -102,10 +102,10 @@ void report_standby_error(client& client, const session_record& record, unit_at_
                         "Retry the transaction. The statement will then run on the primary.");
 }
 
-void report_missing_portal(client& client, const session_record& record, unit_at_work& work,
+void report_missing_portal(client& client, const session_record& record, session_work& work,
                            const server_link& primary, const protocol::error_fields& fields)
 {
-    const auto lost = work.portals.lost_statements(!work.now.is_query());
+    const auto lost = work.portals.lost_statements(!work.progress.is_query());
     if (lost.empty()) return report_cursor_on_standby(client, record, work, primary, fields);
     const auto& loss = work.portals.last_loss();
     // On a standby, a long export would meet the same conflict at each retry, so send its

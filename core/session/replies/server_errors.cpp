@@ -33,7 +33,7 @@ std::string with_client_name(std::span<const std::byte> error, const prepared_st
 }
 
 /// Returns the statement of a Parse or Bind, or null.
-const prepared_ptr* statement_of_reply(unit_at_work& work, const protocol::step& reply)
+const prepared_ptr* statement_of_reply(session_work& work, const protocol::step& reply)
 {
     if (reply.kind == protocol::expected_kind::parse) return work.parses.find(reply.tag);
     return reply.kind == protocol::expected_kind::bind ? work.bound.find(reply.tag) : nullptr;
@@ -43,7 +43,7 @@ const prepared_ptr* statement_of_reply(unit_at_work& work, const protocol::step&
 bool on_fatal_error(session_state& session, server_link& link, const protocol::error_fields& fields)
 {
     link.residue.add(residue::closing);  // the server would not read a Terminate
-    const bool is_main = &link == session.lease.main_connection();
+    const bool is_main = &link == session.checkout.main_connection();
     // These codes may mean a shutdown, or the end of only this connection: see
     // handle_connection_loss().
     const bool is_unclear = fields.sqlstate == "57P01" || fields.sqlstate == "57P02";
@@ -68,10 +68,10 @@ bool on_fatal_error(session_state& session, server_link& link, const protocol::e
 
 /// Replaces the error of a COPY FROM STDIN with a FATAL one, because the server may either skip or
 /// run the messages that the client has sent after the COPY. Returns false, for on_error().
-bool end_unsynchronized_session(client& client, unit_at_work& work,
+bool end_unsynchronized_session(client& client, session_work& work,
                                 const protocol::error_fields& fields)
 {
-    work.now.fail();
+    work.progress.fail();
     client.has_sent_fatal = true;
     client.terminate();
     auto error = fields.to_error();
@@ -91,9 +91,9 @@ void note_names_before_failure(session_state& session, const protocol::step& rep
     if (reply.kind == protocol::expected_kind::execute) {
         const auto* const run = work.executes.find(reply.tag);
         if (run && *run && (*run)->facts) all = (*run)->assignments();
-    } else if (reply.kind == protocol::expected_kind::query && work.facts &&
-               work.now.statement_index < work.facts->statements.size()) {
-        all = work.facts->statements[work.now.statement_index].assignments;
+    } else if (reply.kind == protocol::expected_kind::query && work.request.facts &&
+               work.progress.statement_index < work.request.facts->statements.size()) {
+        all = work.request.facts->statements[work.progress.statement_index].assignments;
     }
     if (all.size() < 2) return;
     const auto text = lower_case(message);
@@ -112,7 +112,7 @@ void note_names_before_failure(session_state& session, const protocol::step& rep
 
 /// Handles a transaction ID query of resolve_commits that has failed because its privilege was
 /// revoked or its prepared statement was dropped.
-void report_refused_mark(client& client, unit_at_work& work, server_link& link,
+void report_refused_mark(client& client, session_work& work, server_link& link,
                          const protocol::error_fields& fields)
 {
     link.run.reset();
@@ -122,7 +122,7 @@ void report_refused_mark(client& client, unit_at_work& work, server_link& link,
                         "Run the transaction again.");
 }
 
-void report_refused_signal(client& client, unit_at_work& work, const protocol::error_fields& fields)
+void report_refused_signal(client& client, session_work& work, const protocol::error_fields& fields)
 {
     const auto refusal = signal_refusal(fields.message.value_or(""));
     if (!refusal) return;
@@ -130,7 +130,7 @@ void report_refused_signal(client& client, unit_at_work& work, const protocol::e
     client.note_error(refusal->sqlstate);
 }
 
-void on_primary_error(client& client, const session_record& record, unit_at_work& work,
+void on_primary_error(client& client, const session_record& record, session_work& work,
                       const server_link& link, const protocol::error_fields& fields)
 {
     // The supposed primary may be in recovery, so probe it. The cause may also be a write that the
@@ -138,7 +138,7 @@ void on_primary_error(client& client, const session_record& record, unit_at_work
     if (fields.sqlstate == "25006") client.cluster().request_health_check(link.node());
     if (fields.sqlstate == "53100") client.cluster().report_disk_full(link.node());
     if (fields.sqlstate != "34000") return;
-    if (work.refuses_portal && link.status == 'E' && !work.now.is_query()) {
+    if (work.refuses_portal && link.status == 'E' && !work.progress.is_query()) {
         const auto refusal = failed_transaction_error();
         work.tell_instead(refusal);
         return client.note_error(refusal.sqlstate);
@@ -153,23 +153,23 @@ bool has_run_nothing(const session_state& session, const protocol::error_fields&
 {
     const auto& work = session.work();
     const bool is_alone = session.transaction.status() == 'I';
-    if ((!is_alone && (!work.facts || work.facts->is_parsed)) ||
+    if ((!is_alone && (!work.request.facts || work.request.facts->is_parsed)) ||
         !session.record.tracker.unit_is_single() || !fields.position || fields.context ||
         !fields.sqlstate.value_or("").starts_with("42"))
         return false;
     if (reply.kind == protocol::expected_kind::query)
-        return !work.now.has_embedded_query && work.now.statement_index == 0;
-    return reply.kind == protocol::expected_kind::parse && work.way.has_end &&
-           !work.way.is_pipeline &&
-           std::ranges::count(work.items, 'P', &request_message::type) == 1 &&
-           work.items.front().type == 'P' &&
-           std::ranges::count(work.items, 'E', &request_message::type) == 1;
+        return !work.progress.has_embedded_query && work.progress.statement_index == 0;
+    return reply.kind == protocol::expected_kind::parse && work.request.has_end &&
+           !work.request.is_pipeline &&
+           std::ranges::count(work.request.items, 'P', &request_message::type) == 1 &&
+           work.request.items.front().type == 'P' &&
+           std::ranges::count(work.request.items, 'E', &request_message::type) == 1;
 }
 
-const routing::statement_facts* failed_statement(unit_at_work& work, const protocol::step& reply)
+const routing::statement_facts* failed_statement(session_work& work, const protocol::step& reply)
 {
     if (reply.kind == protocol::expected_kind::query)
-        return work.facts ? &work.facts->first() : nullptr;
+        return work.request.facts ? &work.request.facts->first() : nullptr;
     const auto* const run =
         reply.kind == protocol::expected_kind::execute ? work.executes.find(reply.tag) : nullptr;
     return run && *run && (*run)->facts ? &(*run)->facts->first() : nullptr;
@@ -184,8 +184,9 @@ bool rolls_back_ddl(const session_state& session, std::string_view sqlstate,
     const auto& work = session.work();
     return session.transaction.status() == 'I' && session.record.tracker.unit_is_single() &&
            reply.kind == protocol::expected_kind::query &&
-           reply.what != protocol::verdict::swallow && !work.now.has_embedded_query &&
-           work.now.statement_index == 0 && work.facts && work.facts->first().is_atomic_ddl &&
+           reply.what != protocol::verdict::swallow && !work.progress.has_embedded_query &&
+           work.progress.statement_index == 0 && work.request.facts &&
+           work.request.facts->first().is_atomic_ddl &&
            std::ranges::count(classes, sqlstate.substr(0, 2)) > 0;
 }
 
@@ -206,10 +207,11 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
-    if (work.now.is_reset_undoable && link.node() == work.now.node() && link.status == 'I')
+    if (work.progress.is_reset_undoable && link.node() == work.progress.node() &&
+        link.status == 'I')
         note_reset_undone(link);
     // A recovery conflict may end the connection, also during an internal query before the request.
-    if (reply.is_fatal && link.node() == work.now.node() &&
+    if (reply.is_fatal && link.node() == work.progress.node() &&
         work.retry_buffer.schedule_for_error(code))
         return on_fatal_error(session, link, fields);
     if (reply.consumer == consumer::counter_baseline && !reply.is_fatal) {
@@ -242,7 +244,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
         // Its code may have committed before the error.
         pin_for_unparsed_text(session, link, *failed);
     }
-    work.now.fail();
+    work.progress.fail();
     session.client.note_error(code);
     if (code == "22P02" && work.process_ids) report_refused_signal(session.client, work, fields);
     note_failure(session.client, session.record, work, statement_of_reply(work, reply));
@@ -251,11 +253,11 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     if (link.ledger.is_skipping()) {
         // The server skips all messages, even a Query, up to a Sync that the client has not sent
         // yet.
-        work.now.await_sync();
-    } else if (work.now.is_query() && session.stream.streaming_bytes() == 0) {
-        work.now.end_query();  // a failed COPY accepts no more data
+        work.progress.await_sync();
+    } else if (work.progress.is_query() && session.stream.streaming_bytes() == 0) {
+        work.progress.end_query();  // a failed COPY accepts no more data
     }
-    if (&link == session.lease.main_connection())
+    if (&link == session.checkout.main_connection())
         on_primary_error(session.client, session.record, work, link, fields);
     else if (!work.retry_buffer.is_due())
         report_standby_error(session.client, session.record, work, fields,
@@ -286,7 +288,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
             const auto& statement = **refused;
             work.told_instead = with_client_name(body, statement);
             // Prepare the statement again next time, as any other connection would.
-            if (is_outdated && session.lease.shares_connections() && !statement.is_sql &&
+            if (is_outdated && session.checkout.shares_connections() && !statement.is_sql &&
                 !statement.is_cut)
                 link.statements[statement.link_name()] = {};
         }

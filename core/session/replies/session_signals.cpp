@@ -9,25 +9,26 @@ namespace pgtorii::core {
 
 namespace {
 
-std::vector<planned_signal>* signals_of(unit_at_work& work, std::size_t index)
+std::vector<planned_signal>* signals_of(session_work& work, std::size_t index)
 {
-    if (!work.process_ids || !work.facts || !work.facts->uses_process_ids) return nullptr;
+    if (!work.process_ids || !work.request.facts || !work.request.facts->uses_process_ids)
+        return nullptr;
     const auto found = work.process_ids->query_signals.find(index);
     return found == work.process_ids->query_signals.end() ? nullptr : &found->second;
 }
 
-std::vector<planned_signal>* signals_of(unit_at_work& work, const prepared_ptr& statement)
+std::vector<planned_signal>* signals_of(session_work& work, const prepared_ptr& statement)
 {
     if (!work.process_ids) return nullptr;
     const auto found = work.process_ids->portals.find(statement);
     return found == work.process_ids->portals.end() ? nullptr : &found->second.signals;
 }
 
-void send_signal(const client& client, unit_at_work& work, planned_signal signal)
+void send_signal(const client& client, session_work& work, planned_signal signal)
 {
     auto& sent = work.process_ids->sent;
-    if (!work.now.has_signaled()) sent.clear();
-    work.now.note_signal();
+    if (!work.progress.has_signaled()) sent.clear();
+    work.progress.note_signal();
     auto receipt =
         ask_session(client.home.services, client.identity(), signal.target.key,
                     signal.terminates ? session_signal::terminate_backend : session_signal::cancel);
@@ -38,7 +39,7 @@ void send_signal(const client& client, unit_at_work& work, planned_signal signal
     sent.push_back({std::move(signal), std::move(receipt)});
 }
 
-void send_signals(const client& client, unit_at_work& work, std::vector<planned_signal>* signals,
+void send_signals(const client& client, session_work& work, std::vector<planned_signal>* signals,
                   std::string_view tag)
 {
     if (!signals) return;
@@ -49,25 +50,25 @@ void send_signals(const client& client, unit_at_work& work, std::vector<planned_
 
 }  // namespace
 
-void signal_for_query(const client& client, unit_at_work& work, std::size_t index,
+void signal_for_query(const client& client, session_work& work, std::size_t index,
                       std::string_view tag)
 {
     send_signals(client, work, signals_of(work, index), tag);
 }
 
-void signal_for_portal(const client& client, unit_at_work& work, const prepared_ptr& statement,
+void signal_for_portal(const client& client, session_work& work, const prepared_ptr& statement,
                        std::string_view tag)
 {
     send_signals(client, work, signals_of(work, statement), tag);
 }
 
-bool signal_for_warning(const client& client, unit_at_work& work,
+bool signal_for_warning(const client& client, session_work& work,
                         const protocol::error_fields& notice, const protocol::step& reply)
 {
     if (notice.routine != "pg_signal_backend" || notice.context || reply.swallowed) return false;
     std::vector<planned_signal>* signals = nullptr;
-    if (reply.kind == protocol::expected_kind::query && !work.now.has_failed()) {
-        signals = signals_of(work, work.now.statement_index);
+    if (reply.kind == protocol::expected_kind::query && !work.progress.has_failed()) {
+        signals = signals_of(work, work.progress.statement_index);
     } else if (reply.kind == protocol::expected_kind::execute) {
         if (const auto* const run = work.executes.find(reply.tag)) signals = signals_of(work, *run);
     }

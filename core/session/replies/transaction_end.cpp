@@ -3,7 +3,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/replies/statement_effects.hpp"
+#include "core/session/replies/completed_statement.hpp"
 
 #include <utility>
 
@@ -18,10 +18,10 @@ struct transaction_outcome {
     bool is_main;
 };
 
-void end_for_portals_and_settings(session_settings& settings, unit_at_work& work)
+void end_for_portals_and_settings(session_settings& settings, session_work& work)
 {
     work.portals.close_all();
-    if (work.now.has_failed())
+    if (work.progress.has_failed())
         settings.rolled_back();
     else
         settings.committed();
@@ -51,9 +51,9 @@ void end_for_causal_reads(session_state& session, transaction_outcome outcome)
         (void)session.transaction.take_write();
 }
 
-void end_on_standbys(session_home& home, const lease& lease, const server_link& ended)
+void end_on_standbys(session_home& home, const checkout& checkout, const server_link& ended)
 {
-    for (const auto& each : lease.links) {
+    for (const auto& each : checkout.links) {
         if (each->residue.has(residue::read_transaction) && each.get() != &ended)
             roll_back_on_standby(home, *each);
     }
@@ -67,7 +67,8 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
     auto& client = session.client;
     auto& record = session.record;
     const transaction_outcome outcome{.status = status,
-                                      .has_ended = status == 'I' || work.now.has_ended_transaction,
+                                      .has_ended =
+                                          status == 'I' || work.progress.has_ended_transaction,
                                       .is_main = is_main};
     // Publish the writes for causal reads first, because end_for_catalog() may widen them.
     if (outcome.has_ended || record.tracker.unit_may_commit())
@@ -80,7 +81,7 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
         work.standby.clear();
         // With more statements, the DDL may belong to the next transaction, or to an earlier one.
         if (record.tracker.unit_is_single())
-            work.altering.finish(record.tracker.unit_may_commit() && !work.now.has_failed() &&
+            work.altering.finish(record.tracker.unit_may_commit() && !work.progress.has_failed() &&
                                  record.tracker.status() != 'E');
     }
     const bool was_in_block = record.tracker.status() != 'I';
@@ -88,7 +89,7 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
     if (!was_in_block) session.transaction.begin_on(link.node());
     // PostgreSQL 18 reports status T for a Query inside a pipeline. A Sync after that leaves its
     // process in a state in which the next statement fails.
-    if (work.now.has_embedded_query && !was_in_block && status == 'T')
+    if (work.progress.has_embedded_query && !was_in_block && status == 'T')
         link.residue.add(residue::permanent_state);
 
     const auto version_before = record.settings.version();
@@ -98,29 +99,29 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
         end_writes(client, session.effects, session.caching);
 
     // RESET has not changed application_name on the server, so no ParameterStatus has arrived.
-    if (std::exchange(work.now.resets_application_name, false) && client.pool->shares_names)
+    if (std::exchange(work.progress.resets_application_name, false) && client.pool->shares_names)
         client.set_application_name(client.startup_application_name());
     if (!record.tracker.published().is_empty()) note_published(client, record);
     // No server has run the end of a deferred transaction.
-    const bool has_run_change = work.now.settings_changed && work.now.node() >= 0;
+    const bool has_run_change = work.progress.settings_changed && work.progress.node() >= 0;
     if ((has_run_change || (is_main && link.settings_version == version_before)) &&
         link.settings_version != record.settings.version()) {
         link.settings_version = record.settings.version();
         link.settings = record.settings.link_settings();
     }
-    work.now.settings_changed = false;
+    work.progress.settings_changed = false;
     if (was_in_block && outcome.has_ended) {
         session.transaction.end_block();
-        end_on_standbys(session.home(), session.lease, link);
+        end_on_standbys(session.home(), session.checkout, link);
     }
     if (record.tracker.is_pinned() || !record.settings.is_certain() || session.pinning.is_listed())
         [[unlikely]]
         show_read_pin(client, record, session.pinning);
     if (is_main && !record.settings.is_certain_after_rollback()) [[unlikely]]
         session.pinning.note_state("settings that cannot be replayed", link.node());
-    if (work.now.has_signaled() && session.transaction.is_in_request() &&
-        !work.now.is_open_ended()) {
-        work.now.hold_ready_for_signals();
+    if (work.progress.has_signaled() && session.transaction.is_in_request() &&
+        !work.progress.is_open_ended()) {
+        work.progress.hold_ready_for_signals();
         return false;
     }
     return !needs_check;

@@ -1,6 +1,6 @@
 #include "core/session/replies/transaction_replay.hpp"
 
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 
@@ -44,7 +44,7 @@ bool may_begin_on(const cluster_context& cluster, const server_link& link)
 task<bool> replay_transaction(session_state& session, server_link& link)
 {
     auto& record = session.record;
-    const bool is_standby = link.node() != session.lease.main_node();
+    const bool is_standby = link.node() != session.checkout.main_node();
     if (!is_standby && session.transaction.is_deferred()) {
         session.transaction.end_deferral();
         if (!link.ledger.is_idle() && !co_await finish_internal(session, link)) co_return false;
@@ -52,7 +52,7 @@ task<bool> replay_transaction(session_state& session, server_link& link)
         session.cluster().counters.count(link.node(), routing::statement_class::other);
     }
     const bool begins = link.status == 'I';
-    if (begins && lacks_settings(record, session.lease, link)) co_return false;
+    if (begins && lacks_settings(record, session.checkout, link)) co_return false;
     if (begins) link.transaction_settings = 0;
 
     auto statements = record.settings.transaction_statements(link.transaction_settings, is_standby);

@@ -39,7 +39,8 @@ client_stream::step client_stream::next(std::span<const std::byte> buffered,
         this->drop(total);
         return {.what = step::kind::drop, .bytes = take_dropped(buffered.size())};
     };
-    if (header->type == 'X') return {.what = serve, .found = {.type = unit::kind::terminate}};
+    if (header->type == 'X')
+        return {.what = serve, .found = {.type = request_framing::kind::terminate}};
     if (drops_until_sync_) {
         if (header->type != 'S') return drop_message();
         drops_until_sync_ = false;
@@ -48,12 +49,14 @@ client_stream::step client_stream::next(std::span<const std::byte> buffered,
     switch (header->type) {
     case 'Q': {
         if (buffered.size() >= total)
-            return {.what = serve, .found = {.type = unit::kind::query, .bytes = total}};
+            return {.what = serve, .found = {.type = request_framing::kind::query, .bytes = total}};
         const auto whole_max = statement_bytes_max(limits) + 6;
         const auto wanted = total > whole_max ? std::min(total, head_bytes_max) : total;
         if (buffered.size() < wanted) return {.what = wait, .bytes = wanted};
         return {.what = serve,
-                .found = {.type = unit::kind::query, .bytes = buffered.size(), .is_whole = false}};
+                .found = {.type = request_framing::kind::query,
+                          .bytes = buffered.size(),
+                          .is_whole = false}};
     }
     case 'd':
     case 'c':
@@ -62,7 +65,7 @@ client_stream::step client_stream::next(std::span<const std::byte> buffered,
     default: break;
     }
     const auto found = next_extended(buffered, limits, is_in_request);
-    if (found.type != unit::kind::none) return {.what = serve, .found = found};
+    if (found.type != request_framing::kind::none) return {.what = serve, .found = found};
     return {.what = wait, .bytes = wanted_bytes(buffered.size(), limits)};
 }
 
@@ -83,8 +86,8 @@ constexpr bool is_extended_message(char type)
 
 /// Returns the messages up to a Sync or a Flush. A request that exceeds the buffer limit is
 /// streamed to the primary.
-unit client_stream::next_extended(std::span<const std::byte> buffered,
-                                  const config::settings& limits, bool is_in_request)
+request_framing client_stream::next_extended(std::span<const std::byte> buffered,
+                                             const config::settings& limits, bool is_in_request)
 {
     const auto is_refused = [&limits](protocol::frame_header header) {
         return static_cast<bool>(check_message_size(header, limits.message_size_max));
@@ -105,7 +108,10 @@ unit client_stream::next_extended(std::span<const std::byte> buffered,
                                       header->total() <= whole_max;
         if (is_partial_query) break;
         if (!is_extended_message(header->type))
-            return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
+            return {.type = request_framing::kind::extended,
+                    .bytes = at,
+                    .is_whole = false,
+                    .has_end = false};
         if (header->total() > whole_max && header->type == 'P' && long_bytes == 0 &&
             header->total() <= static_cast<std::size_t>(limits.long_statement_size_max)) {
             long_bytes = header->total();
@@ -115,14 +121,18 @@ unit client_stream::next_extended(std::span<const std::byte> buffered,
         at += header->total();
         if (header->type != 'S' && header->type != 'F' && header->type != 'H') continue;
         const bool is_call = header->type == 'F' && at == header->total() && !is_in_request;
-        return {.type = is_call ? unit::kind::function_call : unit::kind::extended,
+        return {.type = is_call ? request_framing::kind::function_call
+                                : request_framing::kind::extended,
                 .bytes = at,
                 .has_end = header->type != 'H'};
     }
     if (has_client_paused && at > 0 && at == buffered.size())
-        return {.type = unit::kind::extended, .bytes = at, .has_end = false};
+        return {.type = request_framing::kind::extended, .bytes = at, .has_end = false};
     if (is_broken || buffered.size() >= whole_max + long_bytes)
-        return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
+        return {.type = request_framing::kind::extended,
+                .bytes = at,
+                .is_whole = false,
+                .has_end = false};
     scanned_ = static_cast<std::uint32_t>(long_bytes > 0 ? long_at : at);
     return {};
 }

@@ -13,7 +13,7 @@
 namespace pgtorii::core {
 
 /// A client's request: a Query, a FunctionCall, or extended-protocol messages up to a Sync.
-struct unit {
+struct request_framing {
     enum class kind : std::uint8_t {
         none,
         query,
@@ -62,7 +62,7 @@ public:
         };
         kind what = kind::wait;
         std::size_t bytes = 0;
-        unit found{};
+        request_framing found{};
     };
 
     /// `buffered` is all buffered input. `is_in_request` means that an extended request is in
@@ -71,8 +71,8 @@ public:
               bool is_in_request);
     /// Returns the buffered extended-protocol messages up to a Sync or a Flush. The type `none`
     /// means that more input is needed.
-    unit next_extended(std::span<const std::byte> buffered, const config::settings& limits,
-                       bool is_in_request);
+    request_framing next_extended(std::span<const std::byte> buffered,
+                                  const config::settings& limits, bool is_in_request);
     /// Returns how many bytes to read in total after next_extended() has returned `none`.
     static std::size_t wanted_bytes(std::size_t buffered, const config::settings& limits);
     /// Returns true if the input consists of complete messages of an unfinished request.

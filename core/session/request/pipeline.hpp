@@ -2,9 +2,9 @@
 
 #include "core/base/clock.hpp"
 #include "core/cache/query_cache.hpp"
+#include "core/session/request/client_request.hpp"
 #include "core/session/request/client_stream.hpp"
-#include "core/session/request/request_analysis.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include <deque>
 #include <span>
@@ -25,20 +25,17 @@ enum class request_effect : std::uint8_t {
 
 /// A request that was sent before the current one was answered, and its analysis at that time.
 struct queued_request {
-    std::string messages;                ///< As the client has sent them.
-    std::vector<request_message> items;  ///< Empty for a Query.
-    routing::query_facts_ptr facts;
-    /// Its possible effects.
-    routing::verdict verdict;
+    std::string messages;  ///< As the client has sent them.
+    client_request request;
+    routing::statement_effects effects;
     routing::decision choice;
-    /// The state of its routing, restored when it becomes the current request.
-    routing_state way;
     request_effect effect = request_effect::read;
 
     std::span<const std::byte> bytes() const { return std::as_bytes(std::span{messages}); }
-    unit framing() const
+    request_framing framing() const
     {
-        return {.type = items.empty() ? unit::kind::query : unit::kind::extended,
+        return {.type = request.items.empty() ? request_framing::kind::query
+                                              : request_framing::kind::extended,
                 .bytes = messages.size()};
     }
 };
@@ -112,9 +109,9 @@ public:
     queued_request& advance();
     /// Returns the current request's possible effects as analyzed when it was sent, or null for the
     /// first request.
-    const routing::verdict* current_verdict() const
+    const routing::statement_effects* current_effects() const
     {
-        return current_ ? &current_->verdict : nullptr;
+        return current_ ? &current_->effects : nullptr;
     }
     /// Keeps the bytes that were read after the current request's ReadyForQuery.
     void save_replies(std::span<const std::byte> bytes);

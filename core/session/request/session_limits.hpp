@@ -23,7 +23,7 @@ struct idle_limit {
 };
 
 /// The limit that is reached first. `in_transaction`: the session keeps a transaction open, a
-/// failed one or that of an unfinished unit included.
+/// failed one or that of an unfinished request included.
 idle_limit idle_limit_of(const config::settings& settings, bool in_transaction);
 
 /// What a client is told whose session ends by `limit`. client_idle_limit has Pgpool-II's text and

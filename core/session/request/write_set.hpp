@@ -1,7 +1,7 @@
 #pragma once
 
 #include "ha/causal/causal_board.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include <cstdint>
 #include <memory>
@@ -16,7 +16,8 @@ public:
     /// Records a statement that is about to be sent. `database` is the hash of its database's name.
     /// If the statement may run DDL, every session's writes are treated as writes to all tables
     /// until clear().
-    void add(ha::causal_board& board, std::size_t database, const routing::verdict& verdict);
+    void add(ha::causal_board& board, std::size_t database,
+             const routing::statement_effects& effects);
     void add_all() { writes_all_tables_ = true; }
     bool is_empty() const { return !writes_all_tables_ && buckets_.empty(); }
     /// Publishes the written tables after a commit that has happened, or may have. Returns the

@@ -22,11 +22,11 @@ const config::redirect_list::entry* redirect_of(const client& client)
 int joined_standby(session_state& session)
 {
     if (!session.transaction.is_open()) return -1;
-    const auto& lease = session.lease;
+    const auto& checkout = session.checkout;
     const auto& work = session.work();
-    if (work.pipeline && work.now.node() != lease.main_node()) return work.now.node();
-    for (const auto& link : lease.links) {
-        if (link->node() != lease.main_node() &&
+    if (work.pipeline && work.progress.node() != checkout.main_node()) return work.progress.node();
+    for (const auto& link : checkout.links) {
+        if (link->node() != checkout.main_node() &&
             (link->residue.has(residue::read_transaction) || link->ledger.awaits_sync()))
             return link->node();
     }
@@ -37,14 +37,14 @@ int joined_standby(session_state& session)
 bool may_substitute(session_state& session, const ha::node_view& node)
 {
     return node.id != session.cluster().view->primary && node.weight > 0 && !node.is_closed &&
-           can_serve_reads(session.cluster(), session.lease, node.id) &&
+           can_serve_reads(session.cluster(), session.checkout, node.id) &&
            !session.client.rules()->is_late(node);
 }
 
 routing::node_set unusable_nodes(session_state& session)
 {
     return routing::nodes_where(*session.cluster().view, [&](const ha::node_view& node) {
-        return !can_serve_reads(session.cluster(), session.lease, node.id);
+        return !can_serve_reads(session.cluster(), session.checkout, node.id);
     });
 }
 
@@ -103,16 +103,16 @@ void choose_new_node(session_state& session)
 {
     const auto& client = session.client;
     auto& cluster = session.cluster();
-    auto& lease = session.lease;
-    lease.balance_review.settle(cluster.balance_epoch());
+    auto& checkout = session.checkout;
+    checkout.balance_review.settle(cluster.balance_epoch());
     if (client.settings->load_balance_policy == config::balance_policy::least_busy) {
-        lease.balanced_node = choose_least_busy(session);
+        checkout.balanced_node = choose_least_busy(session);
     } else if (client.settings->statement_level_load_balance) {
-        lease.balanced_node =
+        checkout.balanced_node =
             routing::choose_node(*cluster.view, redirect_of(client), random_fraction(client.home));
     } else {
-        lease.balanced_node = assigned_node(client);
-        if (!can_serve_reads(cluster, lease, lease.balanced_node))
+        checkout.balanced_node = assigned_node(client);
+        if (!can_serve_reads(cluster, checkout, checkout.balanced_node))
             use_substitute(session, assigned_node(client, unusable_nodes(session)));
     }
 }
@@ -123,16 +123,16 @@ void choose_balanced_node(session_state& session)
 {
     const auto& client = session.client;
     auto& cluster = session.cluster();
-    const auto& lease = session.lease;
+    const auto& checkout = session.checkout;
     const bool chooses_again = !has_fixed_node(*client.settings) &&
                                !session.transaction.is_open() &&
-                               !std::exchange(session.work().way.has_chosen_node, true);
-    if (chooses_again || !can_serve_reads(cluster, lease, lease.balanced_node))
+                               !std::exchange(session.work().request.has_chosen_node, true);
+    if (chooses_again || !can_serve_reads(cluster, checkout, checkout.balanced_node))
         choose_new_node(session);
     if (!client.settings->prefer_lower_delay_standby || session.transaction.status() != 'I' ||
-        !can_serve_reads(cluster, lease, lease.balanced_node))
+        !can_serve_reads(cluster, checkout, checkout.balanced_node))
         return;
-    const auto& node = cluster.view->nodes[static_cast<std::size_t>(lease.balanced_node)];
+    const auto& node = cluster.view->nodes[static_cast<std::size_t>(checkout.balanced_node)];
     if (node.id == cluster.view->primary || !client.rules()->is_late(node)) return;
     const int least_delayed =
         routing::choose_least_delayed(*cluster.view, *client.rules(), random_fraction(client.home));
@@ -149,17 +149,17 @@ bool has_replay_lsn(const ha::node_view& node)
 bool awaits_own_standby(session_state& session)
 {
     const auto& cluster = session.cluster();
-    const auto& way = session.work().way;
-    if (!session.causal.is_cluster_wide() || way.has_waited ||
-        !cluster.view->is_valid(way.read_node) ||
-        !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(way.read_node)]))
+    const auto& request = session.work().request;
+    if (!session.causal.is_cluster_wide() || request.has_waited ||
+        !cluster.view->is_valid(request.read_node) ||
+        !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(request.read_node)]))
         return false;
     const auto& settings = *session.client.settings;
     const auto* const redirect = redirect_of(session.client);
     const auto limit = redirect && redirect->target == config::redirect_target::node
                            ? settings.causal_reads_timeout
                            : std::min(settings.causal_reads_timeout, settings.causal_reads_poll);
-    const auto progress = cluster.causal.progress_of(way.read_node);
+    const auto progress = cluster.causal.progress_of(request.read_node);
     return std::max(progress.lag, progress.previous_lag) < limit;
 }
 
@@ -179,7 +179,7 @@ std::optional<clock::duration> least_lag(session_state& session, bool counts_pre
     const bool may_change = joined_standby(session) < 0;
     std::optional<clock::duration> least;
     for (const auto& node : cluster.view->nodes) {
-        const bool may_serve = node.id == session.work().way.read_node ||
+        const bool may_serve = node.id == session.work().request.read_node ||
                                (may_change && may_substitute(session, node));
         if (!may_serve || !has_replay_lsn(node)) continue;
         const auto progress = cluster.causal.progress_of(node.id);
@@ -195,7 +195,7 @@ std::optional<clock::duration> least_lag(session_state& session, bool counts_pre
 bool waits_for_sample(session_state& session)
 {
     auto& board = session.cluster().causal;
-    const auto ticket = session.work().way.needed_ticket;
+    const auto ticket = session.work().request.needed_ticket;
     const auto primary = board.primary();
     // Even a slow standby serves the read if the primary's next reading shows no new commit.
     const auto lag = least_lag(session, primary.ticket >= ticket);
@@ -222,36 +222,38 @@ int assigned_node(const client& client, const routing::node_set& excluded)
                                        balance_key(client), excluded);
 }
 
-bool can_serve_reads(cluster_context& cluster, const lease& lease, int node)
+bool can_serve_reads(cluster_context& cluster, const checkout& checkout, int node)
 {
     return node >= 0 && static_cast<std::size_t>(node) < cluster.view->nodes.size() &&
            cluster.view->nodes[static_cast<std::size_t>(node)].is_valid() &&
-           node != cluster.view->leaving && !lease.avoids(node);
+           node != cluster.view->leaving && !checkout.avoids(node);
 }
 
 void use_substitute(session_state& session, int node)
 {
-    session.lease.balanced_node = node;
-    session.lease.balance_review.postpone(session.cluster().balance_epoch(),
-                                          session.home().loop.now() + std::chrono::seconds{1});
+    session.checkout.balanced_node = node;
+    session.checkout.balance_review.postpone(session.cluster().balance_epoch(),
+                                             session.home().loop.now() + std::chrono::seconds{1});
 }
 
 bool choose_read_node(session_state& session)
 {
     choose_balanced_node(session);
-    auto& way = session.work().way;
+    auto& request = session.work().request;
     auto& cluster = session.cluster();
     const int joined = joined_standby(session);
-    way.read_node = joined >= 0 ? joined : session.lease.balanced_node;
-    if (way.needed_ticket == 0 || cluster.has_replayed(way.read_node, way.needed_ticket))
+    request.read_node = joined >= 0 ? joined : session.checkout.balanced_node;
+    if (request.needed_ticket == 0 ||
+        cluster.has_replayed(request.read_node, request.needed_ticket))
         return true;
     if (joined >= 0) return false;
     const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
-        return !may_substitute(session, node) || !cluster.has_replayed(node.id, way.needed_ticket);
+        return !may_substitute(session, node) ||
+               !cluster.has_replayed(node.id, request.needed_ticket);
     });
     const int other = choose_substitute(session, excluded);
     if (other < 0 || excluded[static_cast<std::size_t>(other)]) return false;
-    way.read_node = other;
+    request.read_node = other;
     return true;
 }
 
@@ -260,7 +262,7 @@ bool waits_for_replay(session_state& session)
     if (session.causal.is_cluster_wide()) return waits_for_sample(session);
     // A logical timestamp (ticket) reserved before a reload turned off causal_reads = cluster may
     // not have been issued yet.
-    session.cluster().causal.issue(session.work().way.needed_ticket);
+    session.cluster().causal.issue(session.work().request.needed_ticket);
     const auto& settings = *session.client.settings;
     const auto& cluster = session.cluster();
     const auto& view = *cluster.view;
@@ -284,7 +286,7 @@ bool may_overflow_to(session_state& session, int node)
     const auto& cluster = session.cluster();
     return may_change_node(session) && cluster.view->is_valid(node) &&
            may_substitute(session, cluster.view->nodes[static_cast<std::size_t>(node)]) &&
-           cluster.has_replayed(node, session.work().way.needed_ticket);
+           cluster.has_replayed(node, session.work().request.needed_ticket);
 }
 
 bool needs_proof_to_overflow(session_state& session)

@@ -8,7 +8,7 @@
 namespace pgtorii::core {
 
 /// Returns true if reads may go to `node`, according to the cluster view and this session.
-bool can_serve_reads(cluster_context& cluster, const lease& lease, int node);
+bool can_serve_reads(cluster_context& cluster, const checkout& checkout, int node);
 /// Returns true if a session keeps its load balance node from one transaction to the next.
 inline bool has_fixed_node(const config::settings& settings)
 {
@@ -22,10 +22,10 @@ int assigned_node(const client& client, const routing::node_set& excluded = {});
 /// Returns true if the session's load balance node must be reconsidered before this request.
 inline bool must_review_node(session_state& session)
 {
-    if (!session.lease.balance_review.is_due(session.cluster().balance_epoch(),
-                                             session.home().loop.now())) [[likely]]
+    if (!session.checkout.balance_review.is_due(session.cluster().balance_epoch(),
+                                                session.home().loop.now())) [[likely]]
         return false;
-    const auto& facts = session.work().facts;
+    const auto& facts = session.work().request.facts;
     return !session.transaction.is_open() && facts && !routing::writes_rows(facts->first());
 }
 /// Sets routing_state::read_node to the session's load balance node. If that node has not

@@ -113,11 +113,12 @@ bool binds_described_statement(const session_record& record, std::span<const std
 
 /// The result type of a prepared statement may be verified before its request, which takes the
 /// transaction's snapshot. Returns the length of the part that must run before that, or nullopt.
-std::optional<std::size_t> find_split_before_snapshot(session_state& session, const unit& request)
+std::optional<std::size_t> find_split_before_snapshot(session_state& session,
+                                                      const request_framing& framing)
 {
     using enum routing::statement_kind;
     if (session.transaction.status() != 'T') return std::nullopt;
-    const auto messages = session.client.unread().first(request.bytes);
+    const auto messages = session.client.unread().first(framing.bytes);
     request_outline outline{session.client, session.record, messages};
     std::optional<std::size_t> length;
     while (const auto entry = outline.next_executed()) {
@@ -136,20 +137,20 @@ std::optional<std::size_t> find_split_before_snapshot(session_state& session, co
 
 }  // namespace
 
-void split_batch(session_state& session, unit& request)
+void split_batch(session_state& session, request_framing& framing)
 {
     auto& client = session.client;
-    const bool is_close = is_close_before_query(client.unread(), request);
-    if ((!is_close && !continues_after_execute(client.unread().first(request.bytes))) ||
+    const bool is_close = is_close_before_query(client.unread(), framing);
+    if ((!is_close && !continues_after_execute(client.unread().first(framing.bytes))) ||
         session.stream.has_inserted_sync())
         return;
     std::optional<std::size_t> length;
     if ((client.settings->load_balance_driver_transactions ||
          session.record.tracker.has_standby_snapshot()) &&
         has_standbys(client))
-        length = is_close ? std::optional{request.bytes} : find_split(session);
-    if (!length) length = find_split_before_snapshot(session, request);
-    if (!length || *length > request.bytes) return;
+        length = is_close ? std::optional{framing.bytes} : find_split(session);
+    if (!length) length = find_split_before_snapshot(session, framing);
+    if (!length || *length > framing.bytes) return;
     constexpr std::array sync{std::byte{'S'}, std::byte{0}, std::byte{0}, std::byte{0},
                               std::byte{4}};
     // The Sync does the work of a Flush, which alone would tie the next part to the primary.
@@ -159,7 +160,7 @@ void split_batch(session_state& session, unit& request)
     else
         client.input.insert(*length, sync);
     session.stream.note_inserted_sync();
-    request = {.type = unit::kind::extended, .bytes = *length + sync.size()};
+    framing = {.type = request_framing::kind::extended, .bytes = *length + sync.size()};
 }
 
 bool may_await_sync(const session_state& session)

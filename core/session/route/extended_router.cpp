@@ -16,10 +16,10 @@ using routing::target;
 namespace {
 
 /// Returns true if a part of the current request has already been sent to the primary.
-bool has_begun_on_main(const transaction& transaction, const lease& lease)
+bool has_begun_on_main(const transaction& transaction, const checkout& checkout)
 {
     if (!transaction.is_in_request()) return false;
-    const auto* const primary = lease.main_connection();
+    const auto* const primary = checkout.main_connection();
     return primary && primary->ledger.awaits_sync();
 }
 
@@ -30,13 +30,13 @@ place destination_of(session_state& session, const prepared_ptr& statement)
         return {.what = place::kind::main, .why = {target::primary, reason::unparsed}};
     }
     if (statement == work.judged) return work.judged_place;
-    if (const int node = node_of_cursor(session.lease, work, *statement->facts);
+    if (const int node = node_of_cursor(session.checkout, work, *statement->facts);
         node >= 0 && !is_still_failed(session.transaction, work)) {
         return {.what = place::kind::at_node,
                 .node = node,
                 .why = {target::primary, reason::portal_place}};
     }
-    work.facts = statement->facts;
+    work.request.facts = statement->facts;
     // Binding a statement created by PREPARE runs the query inside the PREPARE.
     const auto facts = statement->is_sql ? routing::content_of(statement->facts) : statement->facts;
     auto why = facts ? decide_route(session, facts, statement->text, true)
@@ -51,7 +51,8 @@ place destination_of(session_state& session, const prepared_ptr& statement)
 place destination_of_bind(session_state& session, const request_message& bind, bool has_end)
 {
     const auto found = destination_of(session, bind.statement);
-    const bool is_alone = !session.work().way.is_pipeline && session.transaction.status() == 'I';
+    const bool is_alone =
+        !session.work().request.is_pipeline && session.transaction.status() == 'I';
     if (is_alone || found.what != place::kind::balanced) return found;
     const auto why = bind_route_reason(session, bind, has_end);
     if (why == reason::read_balanced) return found;
@@ -79,7 +80,7 @@ place destination_of(session_state& session, const request_message& item, bool h
     case 'S':
         // The Sync goes to the node that has the request's writes or its failed transaction.
         if (session.transaction.status() == 'E') return main;
-        return has_begun_on_main(session.transaction, session.lease) ? main : place{};
+        return has_begun_on_main(session.transaction, session.checkout) ? main : place{};
     case 'P':
         // A server that has the existing statement must reject the duplicate name. Use the primary,
         // since that statement may be a write.
@@ -98,7 +99,7 @@ place destination_of(session_state& session, const request_message& item, bool h
     if (!opened) return main;
     if (opened->node == portal::unplaced) return {};
     if (is_still_failed(session.transaction, session.work()) && !is_allowed_after_failure(item)) {
-        const auto* const owner = session.lease.connection_to(opened->node);
+        const auto* const owner = session.checkout.connection_to(opened->node);
         if (owner && owner->status == 'T') {
             session.work().refuses_portal = true;
             return main;
@@ -109,11 +110,11 @@ place destination_of(session_state& session, const request_message& item, bool h
             .why = {target::primary, reason::portal_place}};
 }
 
-int execute_count(const client& client, const unit& request)
+int execute_count(const client& client, const request_framing& framing)
 {
     const auto bytes = client.input.bytes();
     int count = 0;
-    for (std::size_t at = 0; at < request.bytes;) {
+    for (std::size_t at = 0; at < framing.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         count += header.type == 'E' ? 1 : 0;
         at += header.total();
@@ -126,7 +127,7 @@ bool add_to_segment(session_state& session, place& destination, request_message&
 {
     auto required = destination_of(session, item, has_end);
     // A node ID that happens to be the primary's is treated as the primary.
-    if (required.what == place::kind::at_node && required.node == session.lease.main_node())
+    if (required.what == place::kind::at_node && required.node == session.checkout.main_node())
         required.what = place::kind::main;
     if (item.type == 'B') item.reason = required.why.reason;
     return destination.narrow(required);
@@ -134,13 +135,13 @@ bool add_to_segment(session_state& session, place& destination, request_message&
 
 /// Decodes messages up to the first one that needs another server, or depends on the result of an
 /// earlier message. Sets `has_work` if any message needs a server.
-place read_segment(session_state& session, unit& request, bool& has_work)
+place read_segment(session_state& session, request_framing& framing, bool& has_work)
 {
     place destination;
     bool has_changed_state = false;
-    auto& items = session.work().items;
+    auto& items = session.work().request.items;
     const auto bytes = session.client.input.bytes();
-    for (std::size_t at = 0; at < request.bytes;) {
+    for (std::size_t at = 0; at < framing.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         bool starts_next_segment = has_changed_state && depends_on_session_state(header.type);
         if (!starts_next_segment) {
@@ -148,19 +149,19 @@ place read_segment(session_state& session, unit& request, bool& has_work)
             decode_message(session, header, at, item);
             if (is_for_command(session.work(), item)) [[unlikely]] {
                 // Drivers put the Close of old statements in front of any request.
-                session.work().way.is_command =
+                session.work().request.is_command =
                     at == 0 || (!has_work && !session.transaction.is_open());
-                if (session.work().way.is_command) break;
+                if (session.work().request.is_command) break;
                 starts_next_segment = true;
             } else {
-                starts_next_segment = !add_to_segment(session, destination, item, request.has_end);
+                starts_next_segment = !add_to_segment(session, destination, item, framing.has_end);
             }
             if (starts_next_segment) items.pop_back();
         }
         if (starts_next_segment) {
-            request.bytes = at;
-            request.is_whole = true;
-            request.has_end = false;
+            framing.bytes = at;
+            framing.is_whole = true;
+            framing.has_end = false;
             break;
         }
         at += header.total();
@@ -175,19 +176,19 @@ place read_segment(session_state& session, unit& request, bool& has_work)
 
 /// Gives each Execute that goes to the primary the routing reason of its Bind, for the statistics.
 /// A read that could be balanced follows the other statements of its request.
-void assign_execute_reasons(const client& client, unit_at_work& work, bool is_first)
+void assign_execute_reasons(const client& client, session_work& work, bool is_first)
 {
-    const auto first = std::ranges::find(work.items, 'E', &request_message::type);
+    const auto first = std::ranges::find(work.request.items, 'E', &request_message::type);
     const bool follows_begin =
-        first != work.items.end() && first->statement && first->statement->facts &&
+        first != work.request.items.end() && first->statement && first->statement->facts &&
         first->statement->facts->first().kind == routing::statement_kind::begin;
     const auto shared = follows_begin && !client.settings->load_balance_driver_transactions
                             ? reason::transaction_batched
                             : reason::multi_statement;
-    const bool has_others = (!is_first && work.now.has_executed) ||
-                            std::ranges::count(work.items, 'E', &request_message::type) > 1;
+    const bool has_others = (!is_first && work.progress.has_executed) ||
+                            std::ranges::count(work.request.items, 'E', &request_message::type) > 1;
     const request_message* bind = nullptr;
-    for (auto& item : work.items) {
+    for (auto& item : work.request.items) {
         if (item.type == 'B') bind = &item;
         if (item.type != 'E' || !bind || bind->portal_hash != item.portal_hash) continue;
         const bool follows = has_others && bind->reason == reason::read_balanced;
@@ -197,45 +198,46 @@ void assign_execute_reasons(const client& client, unit_at_work& work, bool is_fi
 
 }  // namespace
 
-unit_route route_extended(session_state& session, unit& request)
+request_route route_extended(session_state& session, request_framing& framing)
 {
     auto& work = session.work();
     const bool is_first = !session.transaction.is_in_request();
-    work.way.is_pipeline =
-        !is_first || !request.has_end || execute_count(session.client, request) > 1;
+    work.request.is_pipeline =
+        !is_first || !framing.has_end || execute_count(session.client, framing) > 1;
     work.refuses_portal &= !is_first;
     work.names.begin_segment();
-    bool has_work = !request.is_whole || request.type == unit::kind::function_call;
-    auto where = read_segment(session, request, has_work);
-    if (work.way.is_command) [[unlikely]] {
+    bool has_work = !framing.is_whole || framing.type == request_framing::kind::function_call;
+    auto where = read_segment(session, framing, has_work);
+    if (work.request.is_command) [[unlikely]] {
         // The messages are decoded again as they are answered.
         work.portals.rewind();
         work.names.rewind();
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
     // Outside a transaction, a Sync or the Close of a statement needs no server.
-    if (is_first && !has_work && request.has_end &&
-        (session.transaction.status() == 'I' || !session.lease.main_connection())) {
+    if (is_first && !has_work && framing.has_end &&
+        (session.transaction.status() == 'I' || !session.checkout.main_connection())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
-    const bool runs_code = std::ranges::any_of(work.items, [](const request_message& item) {
+    const bool runs_code = std::ranges::any_of(work.request.items, [](const request_message& item) {
         return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
     });
     if (is_first && runs_code) require_sql_prepared_statements(session.record, work);
     // An oversized message, or one outside the extended protocol, is routed separately, after these
     // messages.
-    if (request.bytes > 0) request.is_whole = true;
-    work.way.has_end = is_first && request.has_end;
-    unit_route route;
-    if (!request.is_whole || has_begun_on_main(session.transaction, session.lease))
+    if (framing.bytes > 0) framing.is_whole = true;
+    work.request.has_end = is_first && framing.has_end;
+    request_route route;
+    if (!framing.is_whole || has_begun_on_main(session.transaction, session.checkout))
         where.what = std::max(where.what, place::kind::main);
-    for (auto at = work.items.rbegin(); at != work.items.rend() && at->type != 'E'; ++at)
+    for (auto at = work.request.items.rbegin(); at != work.request.items.rend() && at->type != 'E';
+         ++at)
         at->is_after_executes = true;
     if (where.what == place::kind::main) assign_execute_reasons(session.client, work, is_first);
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {
-        route = {.node = work.now.node(), .choice = where.why};
+        route = {.node = work.progress.node(), .choice = where.why};
     } else {
         if (where.what != place::kind::balanced) where.why.target = target::primary;
         route = resolve(session, where.why);

@@ -2,7 +2,7 @@
 
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/standby_transactions.hpp"
 #include "core/session/route/transaction_rules.hpp"
@@ -41,9 +41,9 @@ std::uint64_t ticket_needed_by(session_state& session, const routing::query_fact
 
 /// Returns true for the statement kinds that are routed by their content, and so need catalog
 /// facts.
-bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
+bool is_balancing_query(const checkout& checkout, const routing::query_facts& facts)
 {
-    if (lease.is_exclusive || facts.is_multi()) return false;
+    if (checkout.is_exclusive || facts.is_multi()) return false;
     switch (facts.first().kind) {
     case routing::statement_kind::select:
     case routing::statement_kind::copy_to:
@@ -57,7 +57,7 @@ bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
 void ask_for_altered(session_state& session, const routing::query_facts& ddl)
 {
     const auto query = query_for_altered(session.client, ddl);
-    if (query && lacks_facts(session, query)) session.work().question = query;
+    if (query && lacks_facts(session, query)) session.work().request.question = query;
 }
 
 routing::session_traits traits_for(session_state& session, const routing::query_facts_ptr& facts,
@@ -69,23 +69,24 @@ routing::session_traits traits_for(session_state& session, const routing::query_
     auto traits = session.record.tracker.traits();
     traits.session_pinned =
         traits.session_pinned || !session.record.settings.is_certain() ||
-        session.lease.is_exclusive ||
-        (has_unknown_primary_state(session.lease, session.effects) &&
-         (work.way.has_checked_state ||
-          !may_check_primary(session.record, session.transaction, session.lease)));
+        session.checkout.is_exclusive ||
+        (has_unknown_primary_state(session.checkout, session.effects) &&
+         (work.request.has_checked_state ||
+          !may_check_primary(session.record, session.transaction, session.checkout)));
     const auto& settings = *session.client.settings;
-    traits.password_unknown = session.lease.is_exclusive;
-    traits.in_pipeline = is_extended && work.way.is_pipeline &&
+    traits.password_unknown = session.checkout.is_exclusive;
+    traits.in_pipeline = is_extended && work.request.is_pipeline &&
                          settings.pin_unknown_functions != config::unknown_function_policy::trust;
     traits.prepared = prepared.get();
     traits.catalog = catalog_of(session, facts, prepared);
     // Statements that are routed together run on one node, perhaps with one snapshot, so it must
     // have replayed what any of them needs.
     if (session.causal.is_on())
-        work.way.needed_ticket = std::max(
-            work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, traits.catalog));
+        work.request.needed_ticket =
+            std::max(work.request.needed_ticket,
+                     ticket_needed_by(session, *facts, prepared, traits.catalog));
     traits.is_not_replayed = !choose_read_node(session);
-    traits.balanced_node = work.way.read_node;
+    traits.balanced_node = work.request.read_node;
     traits.is_remembered_write = !session.cluster().remembered_writes.is_empty() &&
                                  is_remembered_write(session.client, session.record, sql);
     if (session.client.rules()->parameters().disable_load_balance_on_write ==
@@ -107,7 +108,7 @@ const routing::catalog_facts* catalog_of(session_state& session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared)
 {
-    if (!is_balancing_query(session.lease, *facts)) return nullptr;
+    if (!is_balancing_query(session.checkout, *facts)) return nullptr;
     const auto kind = facts->first().kind;
     const bool is_name =
         kind == routing::statement_kind::execute || kind == routing::statement_kind::deallocate;
@@ -128,43 +129,43 @@ routing::decision decide_route(session_state& session, const routing::query_fact
                                facts->first().kind == routing::statement_kind::deallocate;
     if (is_deallocate) return {target::local, routing::reason::local_command};
     const auto traits = traits_for(session, facts, sql, prepared, is_extended);
-    session.work().way.plain_read =
+    session.work().request.plain_read =
         routing::is_read_without_code(*facts, traits.catalog) ? facts.get() : nullptr;
     const auto decided =
         routing::decide(*facts, traits, *session.cluster().view, *session.client.rules());
     if (decided.reason == reason::not_replayed)
-        session.work().way.may_wait_for_replay = waits_for_replay(session);
-    if (!traits.catalog && !session.work().question) {
+        session.work().request.may_wait_for_replay = waits_for_replay(session);
+    if (!traits.catalog && !session.work().request.question) {
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
-            session.work().question = content;
+            session.work().request.question = content;
         else if (session.client.settings->load_balance_driver_transactions)
             ask_for_altered(session, *facts);
     }
     return decided;
 }
 
-unit_route resolve(session_state& session, routing::decision decision)
+request_route resolve(session_state& session, routing::decision decision)
 {
     auto& work = session.work();
-    auto& lease = session.lease;
-    unit_route route{.node = lease.main_node(), .choice = decision};
-    if (lease.is_exclusive && route.choice.target == target::balanced)
+    auto& checkout = session.checkout;
+    request_route route{.node = checkout.main_node(), .choice = decision};
+    if (checkout.is_exclusive && route.choice.target == target::balanced)
         route.choice.target = target::primary;
     if (route.choice.target != target::balanced) return route;
-    if (!can_serve_reads(session.cluster(), lease, work.way.read_node) &&
+    if (!can_serve_reads(session.cluster(), checkout, work.request.read_node) &&
         !choose_read_node(session))
         return {.node = route.node, .choice = {target::primary, reason::not_replayed}};
-    if (can_serve_reads(session.cluster(), lease, work.way.read_node))
-        route.node = work.way.read_node;
-    if (route.node == lease.main_node()) route.choice.target = target::primary;
+    if (can_serve_reads(session.cluster(), checkout, work.request.read_node))
+        route.node = work.request.read_node;
+    if (route.node == checkout.main_node()) route.choice.target = target::primary;
     return route;
 }
 
-bool wants_primary_checked(session_state& session, const unit_route& route)
+bool wants_primary_checked(session_state& session, const request_route& route)
 {
-    if (!has_unknown_primary_state(session.lease, session.effects) ||
-        !may_check_primary(session.record, session.transaction, session.lease) ||
+    if (!has_unknown_primary_state(session.checkout, session.effects) ||
+        !may_check_primary(session.record, session.transaction, session.checkout) ||
         session.record.tracker.is_pinned_for_certain()) {
         return false;
     }
@@ -180,10 +181,10 @@ bool wants_primary_checked(session_state& session, const unit_route& route)
                (facts.kind == statement_kind::set && routing::is_transaction_setting(facts.name));
     };
     if (session.transaction.status() != 'I' &&
-        std::ranges::any_of(session.work().items, precedes_snapshot))
+        std::ranges::any_of(session.work().request.items, precedes_snapshot))
         return false;
-    if (route.choice.target == target::balanced) return route.node != session.lease.main_node();
-    const auto& facts = session.work().facts;
+    if (route.choice.target == target::balanced) return route.node != session.checkout.main_node();
+    const auto& facts = session.work().request.facts;
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
     const bool has_others = session.cluster().view->nodes.size() > 1;
@@ -192,48 +193,50 @@ bool wants_primary_checked(session_state& session, const unit_route& route)
            route.choice.reason == reason::session_pinned;
 }
 
-bool has_standby_to_check(const transaction& transaction, const lease& lease)
+bool has_standby_to_check(const transaction& transaction, const checkout& checkout)
 {
     // After a failover, the connection to the old primary does not count as a standby's here.
-    return !transaction.is_open() && !lease.is_exclusive &&
-           std::ranges::any_of(lease.links, [](const auto& link) {
+    return !transaction.is_open() && !checkout.is_exclusive &&
+           std::ranges::any_of(checkout.links, [](const auto& link) {
                return link->residue.has_unknown_standby_state();
            });
 }
 
-bool must_check_state(session_state& session, const unit_route& route)
+bool must_check_state(session_state& session, const request_route& route)
 {
-    if (!session.effects.may_have_unknown_state() || session.work().way.has_checked_state ||
-        session.lease.is_exclusive)
+    if (!session.effects.may_have_unknown_state() || session.work().request.has_checked_state ||
+        session.checkout.is_exclusive)
         return false;
-    return has_standby_to_check(session.transaction, session.lease) ||
+    return has_standby_to_check(session.transaction, session.checkout) ||
            wants_primary_checked(session, route);
 }
 
-bool must_wait(session_state& session, const unit_route& route)
+bool must_wait(session_state& session, const request_route& route)
 {
     if (must_check_state(session, route) || must_review_node(session)) return true;
-    return !session.work().way.has_waited &&
-           (session.work().question || (route.choice.reason == reason::not_replayed &&
-                                        session.work().way.may_wait_for_replay));
+    return !session.work().request.has_waited &&
+           (session.work().request.question || (route.choice.reason == reason::not_replayed &&
+                                                session.work().request.may_wait_for_replay));
 }
 
-bool must_answer_locally(const unit_at_work& work, const unit_route& route)
+bool must_answer_locally(const session_work& work, const request_route& route)
 {
-    return work.facts && work.facts->first().kind == routing::statement_kind::explain_route &&
+    return work.request.facts &&
+           work.request.facts->first().kind == routing::statement_kind::explain_route &&
            route.choice.target != routing::target::local;
 }
 
-bool is_still_failed(const transaction& transaction, const unit_at_work& work)
+bool is_still_failed(const transaction& transaction, const session_work& work)
 {
     if (transaction.status() != 'E' ||
-        (transaction.is_in_request() && work.now.may_end_failed_state))
+        (transaction.is_in_request() && work.progress.may_end_failed_state))
         return false;
-    const auto execute = std::ranges::find(work.items, 'E', &request_message::type);
-    return execute == work.items.end() || &*execute == &work.items.back();
+    const auto execute = std::ranges::find(work.request.items, 'E', &request_message::type);
+    return execute == work.request.items.end() || &*execute == &work.request.items.back();
 }
 
-int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts)
+int node_of_cursor(const checkout& checkout, const session_work& work,
+                   const routing::query_facts& facts)
 {
     int node = -1;
     for (const auto& each : facts.statements) {
@@ -241,7 +244,7 @@ int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::
                                  each.kind == statement_kind::declare_cursor;
         const auto* const opened =
             uses_cursor ? work.portals.find(significant_part(each.name)) : nullptr;
-        const bool is_on_standby = opened && opened->node != lease.main_node();
+        const bool is_on_standby = opened && opened->node != checkout.main_node();
         if (!is_on_standby || (node >= 0 && opened->node != node)) return -1;
         node = opened->node;
     }
@@ -250,7 +253,7 @@ int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::
 
 std::vector<std::string> explain_route(session_state& session)
 {
-    const auto& command = session.work().facts->first();
+    const auto& command = session.work().request.facts->first();
     if (!command.inner) return {};
     const auto prepared = prepared_facts(session.record, *command.inner);
     const auto traits = traits_for(session, command.inner, command.value, prepared, false);
@@ -272,35 +275,37 @@ std::vector<std::string> explain_route(session_state& session)
 
 int fallback_standby(session_state& session)
 {
-    if (session.transaction.status() != 'I' || session.lease.is_exclusive) return -1;
+    if (session.transaction.status() != 'I' || session.checkout.is_exclusive) return -1;
     for (const auto& node : session.cluster().view->nodes) {
         const bool may_serve = node.id != session.cluster().view->primary &&
-                               can_serve_reads(session.cluster(), session.lease, node.id) &&
+                               can_serve_reads(session.cluster(), session.checkout, node.id) &&
                                !node.is_closed && !session.client.rules()->is_late(node);
-        if (may_serve && session.cluster().has_replayed(node.id, session.work().way.needed_ticket))
+        if (may_serve &&
+            session.cluster().has_replayed(node.id, session.work().request.needed_ticket))
             return node.id;
     }
     return -1;
 }
 
-bool reroute_to_standby(session_state& session, unit_route& route)
+bool reroute_to_standby(session_state& session, request_route& route)
 {
     const int spare = fallback_standby(session);
     if (spare < 0) return false;
     route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
-    if (route.node < 0 || route.node == session.lease.main_node() ||
-        !session.cluster().has_replayed(route.node, session.work().way.needed_ticket))
-        route.node = session.work().way.read_node = spare;
+    if (route.node < 0 || route.node == session.checkout.main_node() ||
+        !session.cluster().has_replayed(route.node, session.work().request.needed_ticket))
+        route.node = session.work().request.read_node = spare;
     route.choice.target = routing::target::balanced;
     return true;
 }
 
-bool is_route_outdated(const client& client, const transaction& transaction, const lease& lease,
-                       const unit_route& route, const server_link& link)
+bool is_route_outdated(const client& client, const transaction& transaction,
+                       const checkout& checkout, const request_route& route,
+                       const server_link& link)
 {
     const auto& view = *client.cluster().view;
     const int node = link.node();
-    const bool is_free = transaction.status() == 'I' && !lease.is_exclusive &&
+    const bool is_free = transaction.status() == 'I' && !checkout.is_exclusive &&
                          !client.is_replication &&
                          route.choice.reason != routing::reason::portal_place;
     if (!is_free || node == view.primary) return false;
@@ -309,9 +314,9 @@ bool is_route_outdated(const client& client, const transaction& transaction, con
            !is_read_for_any_standby(route.choice.reason);
 }
 
-unit_route route_query(session_state& session, std::string_view sql)
+request_route route_query(session_state& session, std::string_view sql)
 {
-    const auto& facts = session.work().facts;
+    const auto& facts = session.work().request.facts;
     if (facts->is_plain_read) return resolve(session, decide_route(session, facts, sql, false));
     const auto& first = facts->first();
     if (first.kind == routing::statement_kind::explain_route && first.inner) {
@@ -320,7 +325,7 @@ unit_route route_query(session_state& session, std::string_view sql)
         const auto inner = resolve(session, decide_route(session, first.inner, first.value, false));
         if (must_wait(session, inner)) return inner;
     }
-    if (const int node = node_of_cursor(session.lease, session.work(), *facts);
+    if (const int node = node_of_cursor(session.checkout, session.work(), *facts);
         node >= 0 && !is_still_failed(session.transaction, session.work()))
         return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
     return resolve(session, decide_route(session, facts, sql, false));

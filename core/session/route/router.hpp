@@ -20,39 +20,41 @@ const routing::catalog_facts* catalog_of(session_state& session,
 routing::decision decide_route(session_state& session, const routing::query_facts_ptr& facts,
                                std::string_view sql, bool is_extended);
 /// Chooses the node for a decision.
-unit_route resolve(session_state& session, routing::decision decision);
+request_route resolve(session_state& session, routing::decision decision);
 /// Returns true if a read could use a standby or the cache, unless user code has changed a setting
 /// on the primary.
-bool wants_primary_checked(session_state& session, const unit_route& route);
+bool wants_primary_checked(session_state& session, const request_route& route);
 /// Returns true if user code may have changed a setting on a standby. Every later statement must
 /// see such a change.
-bool has_standby_to_check(const transaction& transaction, const lease& lease);
+bool has_standby_to_check(const transaction& transaction, const checkout& checkout);
 /// Returns true if the primary or a standby needs a state check before this request.
-bool must_check_state(session_state& session, const unit_route& route);
+bool must_check_state(session_state& session, const request_route& route);
 /// Returns true if the route may change after a state check, catalog lookup or wait for a standby.
-bool must_wait(session_state& session, const unit_route& route);
+bool must_wait(session_state& session, const request_route& route);
 /// Returns true for an EXPLAIN (ROUTE) that must be answered although catalog facts are still
 /// missing.
-bool must_answer_locally(const unit_at_work& work, const unit_route& route);
+bool must_answer_locally(const session_work& work, const request_route& route);
 /// Returns true if the transaction has failed, and no earlier message of the request can end it.
 /// Only the primary is sure to know of the failure: a standby would keep running its portals.
-bool is_still_failed(const transaction& transaction, const unit_at_work& work);
+bool is_still_failed(const transaction& transaction, const session_work& work);
 /// Returns the standby that has the portals named by FETCH, MOVE, CLOSE or DECLARE (which fails
 /// there as a duplicate). Returns -1, meaning the primary, if any of them was not opened by a Bind
 /// that has been sent.
-int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts);
+int node_of_cursor(const checkout& checkout, const session_work& work,
+                   const routing::query_facts& facts);
 /// Routes the Query that has been analyzed.
-unit_route route_query(session_state& session, std::string_view sql);
+request_route route_query(session_state& session, std::string_view sql);
 /// Returns the lines of EXPLAIN (ROUTE): the route of the inner statement, rule by rule.
 std::vector<std::string> explain_route(session_state& session);
 /// Returns a standby that can serve any read, whatever its weight, or -1.
 int fallback_standby(session_state& session);
 /// Reroutes a read to a standby while the primary is unavailable; returns false if there is none.
 /// That is safe even if the read's names could not be looked up, because a standby rejects writes.
-bool reroute_to_standby(session_state& session, unit_route& route);
+bool reroute_to_standby(session_state& session, request_route& route);
 /// Returns true if the primary has changed, or a switchover has begun, during a wait. Nothing may
 /// then begin on the old primary, because an apparent read may write.
-bool is_route_outdated(const client& client, const transaction& transaction, const lease& lease,
-                       const unit_route& route, const server_link& link);
+bool is_route_outdated(const client& client, const transaction& transaction,
+                       const checkout& checkout, const request_route& route,
+                       const server_link& link);
 
 }  // namespace pgtorii::core

@@ -23,11 +23,11 @@ bool is_accepted_everywhere(std::string_view name)
 
 }  // namespace
 
-void route_setup(session_state& session, const unit& request, unit_route& route)
+void route_setup(session_state& session, const request_framing& framing, request_route& route)
 {
     const auto& client = session.client;
     const auto& rules = *client.rules();
-    const auto statement = sole_statement_of(client.unread(), session.work(), request);
+    const auto statement = sole_statement_of(client.unread(), session.work(), framing);
     if (!statement || route.choice.reason != routing::reason::statement_kind) return;
     const auto& set = statement->facts->first();
     if (set.kind != routing::statement_kind::set || set.change != routing::setting_change::set ||
@@ -38,11 +38,11 @@ void route_setup(session_state& session, const unit& request, unit_route& route)
     const bool may_leave_primary =
         rules.is_balancing() &&
         rules.parameters().disable_load_balance_on_write != config::write_effect::always &&
-        !session.lease.is_exclusive && !session.record.tracker.is_pinned() &&
+        !session.checkout.is_exclusive && !session.record.tracker.is_pinned() &&
         !session.effects.may_have_unknown_state();
-    const int node = session.work().way.read_node;
-    if (!may_leave_primary || node == session.lease.main_node() ||
-        !can_serve_reads(session.cluster(), session.lease, node) ||
+    const int node = session.work().request.read_node;
+    if (!may_leave_primary || node == session.checkout.main_node() ||
+        !can_serve_reads(session.cluster(), session.checkout, node) ||
         rules.is_late(session.cluster().view->nodes[static_cast<std::size_t>(node)]))
         return;
     route = {.node = node, .choice = {routing::target::balanced, routing::reason::read_balanced}};

@@ -16,6 +16,6 @@ inline bool is_setting_up(const session_state& session)
 }
 
 /// Sends a request to the session's standby if it is a SET that every server accepts alike.
-void route_setup(session_state& session, const unit& request, unit_route& route);
+void route_setup(session_state& session, const request_framing& framing, request_route& route);
 
 }  // namespace pgtorii::core

@@ -2,7 +2,7 @@
 
 #include "core/runtime/log/log_text.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/route/remembered_writes.hpp"
@@ -135,9 +135,9 @@ void note_alterations(session_state& session, const routing::query_facts_ptr& fa
 /// Returns the queries that the request starts in the current transaction. Null stands for an
 /// unknown one.
 std::vector<routing::query_facts_ptr>
-queries_started_by(const client& client, const unit_at_work& work, const unit& request)
+queries_started_by(const client& client, const session_work& work, const request_framing& framing)
 {
-    if (request.bytes == 0) {
+    if (framing.bytes == 0) {
         // A Query inside an extended request is streamed, and not analyzed before.
         const auto message = protocol::whole_message(client.unread());
         if (!message || message->type != 'Q') return {nullptr};
@@ -145,10 +145,10 @@ queries_started_by(const client& client, const unit_at_work& work, const unit& r
         return {
             client.home.facts.find_or_analyze(text.substr(0, text.find('\0')), client.text_rules)};
     }
-    if (!request.is_whole) return {nullptr};
-    if (request.type == unit::kind::query) return {work.facts};
+    if (!framing.is_whole) return {nullptr};
+    if (framing.type == request_framing::kind::query) return {work.request.facts};
     std::vector<routing::query_facts_ptr> found;
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         if (item.type == 'F') found.emplace_back();
         if (item.type != 'B' || !item.statement) continue;
         const auto& facts = item.bound_statement()->facts;
@@ -173,9 +173,9 @@ bool needs_snapshot(const routing::query_facts_ptr& query)
     return false;
 }
 
-protocol::pg_error snapshot_conflict(const lease& lease)
+protocol::pg_error snapshot_conflict(const checkout& checkout)
 {
-    if (!joined_connection(lease)) {
+    if (!joined_connection(checkout)) {
         return {.sqlstate = "40001",
                 .message = "the snapshot of this transaction was lost with its standby",
                 .hint = "Run the transaction again."};
@@ -224,11 +224,11 @@ void add_standby_traits(session_state& session, const routing::query_facts_ptr& 
     if (!client.settings->load_balance_driver_transactions) return;
     // On the primary, the read waits for the DDL, as it would on a single server.
     const auto& altered = client.catalog().altered_tables;
-    work.way.tables_version = altered.version();
+    work.request.tables_version = altered.version();
     traits.reads_table_under_ddl =
         altered.has_open_change() &&
         std::ranges::any_of(tables_used_by(session, facts), [&](const std::string& each) {
-            return altered.has_since(each, work.way.tables_version);
+            return altered.has_since(each, work.request.tables_version);
         });
 }
 
@@ -250,30 +250,31 @@ void note_tables(session_state& session, const routing::query_facts_ptr& facts, 
             work.standby.note_locked(tables_used_by(session, facts), tracker.has_savepoint());
         return;
     }
-    const auto version = work.way.tables_version != 0 ? work.way.tables_version
-                                                      : client.catalog().altered_tables.version();
+    const auto version = work.request.tables_version != 0
+                             ? work.request.tables_version
+                             : client.catalog().altered_tables.version();
     work.standby.note_read(tables_used_by(session, facts), version);
     if (may_use_any_table(session, facts)) work.standby.note_opaque_read(version);
     note_members(session, facts);
 }
 
-std::optional<protocol::pg_error> conflict_of(session_state& session, const unit& request,
-                                              const server_link& link)
+std::optional<protocol::pg_error>
+conflict_of(session_state& session, const request_framing& framing, const server_link& link)
 {
     const auto& work = session.work();
     const auto& tracker = session.record.tracker;
     if (tracker.unit_ends_transaction() || session.transaction.status() == 'I') return std::nullopt;
-    const auto queries = queries_started_by(session.client, work, request);
+    const auto queries = queries_started_by(session.client, work, framing);
     // In a failed transaction, the server itself rejects the first statement, and skips the rest.
     const bool may_recover =
         queries.empty() || !queries.front() ||
         queries.front()->first().kind == routing::statement_kind::rollback_to_savepoint ||
-        (session.transaction.is_in_request() && work.now.may_end_failed_state);
+        (session.transaction.is_in_request() && work.progress.may_end_failed_state);
     if (session.transaction.status() == 'E' && !may_recover) return std::nullopt;
     if (tracker.has_standby_snapshot()) {
-        const bool conflicts = link.node() == session.lease.main_node() &&
+        const bool conflicts = link.node() == session.checkout.main_node() &&
                                std::ranges::any_of(queries, needs_snapshot);
-        return conflicts ? std::optional{snapshot_conflict(session.lease)} : std::nullopt;
+        return conflicts ? std::optional{snapshot_conflict(session.checkout)} : std::nullopt;
     }
     for (const auto& each : queries) {
         const auto table =
@@ -291,12 +292,13 @@ std::optional<protocol::pg_error> conflict_of(session_state& session, const unit
     return std::nullopt;
 }
 
-bool refuse_conflict(session_state& session, const unit& request, const server_link& link)
+bool refuse_conflict(session_state& session, const request_framing& framing,
+                     const server_link& link)
 {
-    auto error = conflict_of(session, request, link);
+    auto error = conflict_of(session, framing, link);
     if (!error) return false;
     auto& client = session.client;
-    if (session.record.tracker.has_standby_snapshot() && joined_connection(session.lease)) {
+    if (session.record.tracker.has_standby_snapshot() && joined_connection(session.checkout)) {
         remember_transaction(client, session.work());
         client.write_log(
             config::message_level::log,
@@ -310,7 +312,7 @@ bool refuse_conflict(session_state& session, const unit& request, const server_l
     return true;
 }
 
-void remember_transaction(const client& client, const unit_at_work& work)
+void remember_transaction(const client& client, const session_work& work)
 {
     client.catalog().primary_transactions.remember(work.standby.first_query());
 }
@@ -318,14 +320,14 @@ void remember_transaction(const client& client, const unit_at_work& work)
 void leave_idle_standby(session_state& session)
 {
     auto& work = session.work();
-    const auto* const standby = joined_connection(session.lease);
+    const auto* const standby = joined_connection(session.checkout);
     if (!standby || !standby->ledger.is_idle() || session.record.tracker.has_standby_snapshot())
         return;
     const auto* const unnamed = work.portals.find({});
     if ((work.standby.may_have_unfinished_named() && work.portals.has_named_on(standby->node())) ||
         (unnamed && unnamed->node == standby->node() && work.standby.has_unfinished_portal()))
         return;
-    leave_standby(session.home(), session.lease, work);
+    leave_standby(session.home(), session.checkout, work);
 }
 
 }  // namespace pgtorii::core

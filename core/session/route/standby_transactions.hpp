@@ -30,14 +30,15 @@ inline bool may_conflict(const session_state& session)
 }
 /// Returns the error for an analyzed request or segment that must not run on `link`: its snapshot
 /// is on another server, or it uses a table that has been altered since the transaction read it.
-std::optional<protocol::pg_error> conflict_of(session_state& session, const unit& request,
-                                              const server_link& link);
+std::optional<protocol::pg_error>
+conflict_of(session_state& session, const request_framing& framing, const server_link& link);
 /// Returns true if the request has a conflict, and gives the client that refusal.
-bool refuse_conflict(session_state& session, const unit& request, const server_link& link);
+bool refuse_conflict(session_state& session, const request_framing& framing,
+                     const server_link& link);
 
 /// Keeps later transactions on the primary if they begin like this one, whose snapshot is on a
 /// standby.
-void remember_transaction(const client& client, const unit_at_work& work);
+void remember_transaction(const client& client, const session_work& work);
 
 /// Rolls back the transaction's part on a standby that it has not used for a while, because its
 /// locks hold up replay. A snapshot or a portal keeps it.

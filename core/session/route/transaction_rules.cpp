@@ -1,7 +1,7 @@
 #include "core/session/route/transaction_rules.hpp"
 
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "protocol/byte_reader.hpp"
 #include "routing/sql/transaction_time.hpp"
 
@@ -30,7 +30,7 @@ void add_transaction_traits(session_state& session, std::string_view sql, bool i
     if (tracker.has_chosen_tenant() && !traits.transaction_written &&
         settings.causal_reads == config::causality::off && !settings.load_balance_after_set_config)
         traits.transaction_written = traits.transaction_has_only_set = true;
-    const auto& first = work.facts->first();
+    const auto& first = work.request.facts->first();
     // Later reads must see what the statement writes.
     if (traits.is_remembered_write && first.kind != routing::statement_kind::explain_route)
         tracker.keep_transaction();
@@ -39,9 +39,9 @@ void add_transaction_traits(session_state& session, std::string_view sql, bool i
         return;
     traits.has_time_literal =
         routing::may_have_time_literal(sql) ||
-        (is_extended && work.way.is_single_statement &&
-         may_have_time_parameter(session.client,
-                                 *std::ranges::find(work.items, 'B', &request_message::type)));
+        (is_extended && work.request.is_single_statement &&
+         may_have_time_parameter(
+             session.client, *std::ranges::find(work.request.items, 'B', &request_message::type)));
 }
 
 routing::reason bind_route_reason(session_state& session, const request_message& bind, bool has_end)
@@ -52,7 +52,7 @@ routing::reason bind_route_reason(session_state& session, const request_message&
     if (session.transaction.status() != 'I')
         return may_have_time_parameter(client, bind) ? transaction_time : read_balanced;
     // One server runs all statements that arrive together.
-    if (has_end && !(session.transaction.is_in_request() && session.work().now.has_executed))
+    if (has_end && !(session.transaction.is_in_request() && session.work().progress.has_executed))
         return read_balanced;
     if (!has_end && !client.settings->load_balance_read_write_transactions)
         return client.settings->load_balance_driver_transactions ? transaction_may_write

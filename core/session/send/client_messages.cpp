@@ -6,7 +6,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/process_id_statements.hpp"
@@ -73,18 +73,18 @@ void count_statements(cluster_context& cluster, const server_link& link,
 /// Returns true if the primary joins a request whose reads ran elsewhere, for a statement that sets
 /// transaction modes or must run alone. PostgreSQL must reject such a statement after a query
 /// (25001).
-bool must_emulate_earlier_reads(const transaction& transaction, const lease& lease,
-                                const unit_at_work& work, const server_link& link)
+bool must_emulate_earlier_reads(const transaction& transaction, const checkout& checkout,
+                                const session_work& work, const server_link& link)
 {
-    if (lease.links.size() < 2 || transaction.status() != 'I' || link.node() != lease.main_node() ||
-        link.ledger.awaits_sync()) {
+    if (checkout.links.size() < 2 || transaction.status() != 'I' ||
+        link.node() != checkout.main_node() || link.ledger.awaits_sync()) {
         return false;
     }
-    const bool has_open_segments = std::ranges::any_of(lease.links, [&link](const auto& each) {
+    const bool has_open_segments = std::ranges::any_of(checkout.links, [&link](const auto& each) {
         return each.get() != &link && each->ledger.awaits_sync();
     });
     if (!has_open_segments) return false;
-    return std::ranges::any_of(work.items, [&](const request_message& item) {
+    return std::ranges::any_of(work.request.items, [&](const request_message& item) {
         if (!item.statement || !item.statement->facts) return false;
         switch (item.statement->facts->first().kind) {
         case statement_kind::begin:
@@ -93,7 +93,7 @@ bool must_emulate_earlier_reads(const transaction& transaction, const lease& lea
         case statement_kind::discard:
         case statement_kind::maintenance:
         case statement_kind::ddl:
-        case statement_kind::other: return work.now.has_executed;
+        case statement_kind::other: return work.progress.has_executed;
         default: return false;
         }
     });
@@ -103,33 +103,35 @@ bool must_emulate_earlier_reads(const transaction& transaction, const lease& lea
 /// standbys, and no more. In PostgreSQL the Parse of a query takes the snapshot, but only an
 /// Execute begins a pipeline.
 void emulate_earlier_reads(session_home& home, const transaction& transaction,
-                           const unit_at_work& work, server_link& link)
+                           const session_work& work, server_link& link)
 {
     const auto* const sql = transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
     internal_messages out{home, link};
-    (work.now.has_executed ? out.run(sql) : out.only_parse(sql)).send();
+    (work.progress.has_executed ? out.run(sql) : out.only_parse(sql)).send();
 }
 
 }  // namespace
 
-void record_effects(session_state& session, server_link& link, const routing::verdict& verdict)
+void record_effects(session_state& session, server_link& link,
+                    const routing::statement_effects& effects)
 {
-    note_verdict(session, link, verdict);
+    note_effects(session, link, effects);
     auto& work = session.work();
-    if (!verdict.only_reads || verdict.leaves(~unsigned{routing::verdict::recorded_settings}))
+    if (!effects.only_reads ||
+        effects.leaves(~unsigned{routing::statement_effects::recorded_settings}))
         work.reads.note_effect();
-    if (link.node() != session.lease.main_node()) return;
+    if (link.node() != session.checkout.main_node()) return;
     if (work.commit.is_enabled()) {
-        work.commit.note_verdict(verdict);
-        if ((verdict.runs_code || !routing::is_unlikely(verdict.doubt)) &&
-            verdict.writes != routing::extent::nothing) {
+        work.commit.note_effects(effects);
+        if ((effects.runs_code || !routing::is_unlikely(effects.uncertainty)) &&
+            effects.writes != routing::extent::nothing) {
             session.record.tracker.note_hidden_write();
             work.retry_buffer.forbid_retry_on_primary();
         }
     }
-    if (verdict.touches_data) session.transaction.note_write();
-    note_written(session, verdict);
-    if (verdict.touches_data && session.cluster().cache)
+    if (effects.touches_data) session.transaction.note_write();
+    note_written(session, effects);
+    if (effects.touches_data && session.cluster().cache)
         session.cluster().cache->writers.add(link.backend_pid, session.home().loop.now());
 }
 
@@ -138,21 +140,22 @@ namespace {
 /// Records the effects and the expected reply of a FunctionCall.
 void note_function_call_sent(session_state& session, server_link& link, std::uint32_t function)
 {
-    if (session.lease.links.size() > 1 && !link.ledger.is_skipping())
+    if (session.checkout.links.size() > 1 && !link.ledger.is_skipping())
         end_request_elsewhere(session, &link);
     session.record.tracker.sent_unknown();
     // The effects of any other function OID are unknown.
     if (is_large_object_function(function)) {
-        record_effects(
-            session, link,
-            {.state = 0, .catalog = routing::catalog_effect::none, .doubt = routing::doubt::none});
+        record_effects(session, link,
+                       {.state = 0,
+                        .catalog = routing::catalog_effect::none,
+                        .uncertainty = routing::uncertainty::none});
     } else {
         pin(session, "a function call",
-            session.lease.shares_connections() ? pin_end::discard : pin_end::audit);
+            session.checkout.shares_connections() ? pin_end::discard : pin_end::audit);
         record_effects(session, link, {});
     }
     link.ledger.expect(protocol::expected_kind::function_call);
-    session.work().now.sent_end(link.ledger.is_skipping());
+    session.work().progress.sent_end(link.ledger.is_skipping());
 }
 
 /// Records the effects of a Bind, at which the planner runs functions and resolves names. An
@@ -160,7 +163,7 @@ void note_function_call_sent(session_state& session, server_link& link, std::uin
 void note_bind(session_state& session, server_link& link, const request_message& item)
 {
     if (!item.statement || !item.statement->facts) return;
-    const auto& items = session.work().items;
+    const auto& items = session.work().request.items;
     const bool is_listed =
         !items.empty() && !std::less{}(&item, items.data()) && !std::less{}(&items.back(), &item);
     if (is_listed) {
@@ -173,16 +176,17 @@ void note_bind(session_state& session, server_link& link, const request_message&
     if (routing::needs_catalog(*content))
         record_effects(
             session, link,
-            possible_effects(session, content, link.node() == session.lease.main_node()));
-    else if (link.node() == session.lease.main_node())
+            possible_effects(session, content, link.node() == session.checkout.main_node()));
+    else if (link.node() == session.checkout.main_node())
         note_written(session, possible_effects(session, content));  // FETCH may run the portal
 }
 
 /// Returns the possible effects of an Execute whose portal no known Bind has opened. The portal may
 /// be an SQL cursor, belong to a statement that code has prepared, or not exist.
-routing::verdict effects_of_unknown_portal(const session_state& session, const server_link& link)
+routing::statement_effects effects_of_unknown_portal(const session_state& session,
+                                                     const server_link& link)
 {
-    routing::verdict found{.doubt = routing::doubt::unresolved_name};
+    routing::statement_effects found{.uncertainty = routing::uncertainty::unresolved_name};
     const bool has_run_code = link.residue.has(residue::names_by_code) ||
                               link.residue.has(residue::unknown_state) ||
                               session.record.tracker.is_pinned();
@@ -201,7 +205,7 @@ void note_execute(session_state& session, server_link& link, const request_messa
         !work.retry_buffer.is_retrying())
         session.client.log_statement(item.statement->text);
     if (item.statement && item.statement->facts) {
-        work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
+        work.progress.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
         count_statements(session.cluster(), link, *item.statement->facts);
         note_sent(session, link, item.statement->facts, item.statement->is_sql);
         if (item.statement->has_bound_settings())
@@ -209,12 +213,14 @@ void note_execute(session_state& session, server_link& link, const request_messa
         log_node_statement(session.client, work, link, prefix_of('E'), item.statement->text);
     } else {
         session.record.tracker.sent_unknown();
-        record_effects(session, link,
-                       item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
-                                      : effects_of_unknown_portal(session, link));
-        work.now.may_end_failed_state = work.now.has_executed = true;
+        record_effects(
+            session, link,
+            item.statement
+                ? routing::statement_effects{.uncertainty = routing::uncertainty::unparsed}
+                : effects_of_unknown_portal(session, link));
+        work.progress.may_end_failed_state = work.progress.has_executed = true;
     }
-    if (changes_session_state(session.record, item)) work.now.sent_state_change();
+    if (changes_session_state(session.record, item)) work.progress.sent_state_change();
 }
 
 /// Sends a Query with its process IDs translated for the server. Returns false, and sends nothing,
@@ -236,14 +242,14 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
                bool runs_content)
 {
     auto& work = session.work();
-    const bool is_main = link.node() == session.lease.main_node();
+    const bool is_main = link.node() == session.checkout.main_node();
     if (work.commit.is_enabled())
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
     if (session.client.settings->load_balance_driver_transactions)
         note_tables(session, facts, is_main);
     const bool is_plain =
         facts->is_plain_read && !session.cluster().cache && !session.effects.facts_may_be_stale() &&
-        (facts.get() == work.way.plain_read ||
+        (facts.get() == work.request.plain_read ||
          (!work.pipeline &&
           routing::is_read_without_code(*facts, catalog_of(session, facts, nullptr))));
     if (is_plain) {
@@ -258,7 +264,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
     }
     // If no feature needs the exact effects, treat the read as a possible write.
     if (facts->is_plain_read && is_main && session.cluster().view->nodes.size() == 1 &&
-        !needs_effect_analysis(session.client, session.lease) && !session.cluster().cache &&
+        !needs_effect_analysis(session.client, session.checkout) && !session.cluster().cache &&
         !work.commit.is_enabled()) {
         session.record.tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
@@ -274,7 +280,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
     if (facts->is_self_contained && !session.cluster().cache &&
         routing::begins_or_ends(facts->first())) {
         session.record.tracker.sent(*facts, *session.client.rules());
-        if (may_end_failed_state(facts->first())) work.now.may_end_failed_state = true;
+        if (may_end_failed_state(facts->first())) work.progress.may_end_failed_state = true;
         return;
     }
     const auto prepared = prepared_facts(session.record, *facts);
@@ -293,7 +299,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
         // Idle pooled connections must not block the statement. Pgpool-II does the same for DROP
         // DATABASE.
         if (each.wants_database_alone) session.cluster().leave_database(each.name);
-        if (may_end_failed_state(each)) work.now.may_end_failed_state = true;
+        if (may_end_failed_state(each)) work.progress.may_end_failed_state = true;
         if (is_main && each.kind != statement_kind::commit &&
             each.kind != statement_kind::rollback && each.change == routing::setting_change::none)
             session.transaction.require_primary();
@@ -302,7 +308,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
         if (each.utility != routing::utility_kind::none || each.kind == statement_kind::maintenance)
             link.catalog_counters.note_known_write(session.home().loop.now());
     }
-    if (const auto* const sent_with = work.pipeline ? work.pipeline->current_verdict() : nullptr)
+    if (const auto* const sent_with = work.pipeline ? work.pipeline->current_effects() : nullptr)
         record_effects(session, link, *sent_with);
     else
         record_effects(
@@ -311,7 +317,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
     if (session.effects.may_have_temporary()) note_temporary_ddl(session.record, *facts);
 }
 
-void enter_request(unit_at_work& work)
+void enter_request(session_work& work)
 {
     work.parses.clear();
     work.executes.clear();
@@ -320,7 +326,7 @@ void enter_request(unit_at_work& work)
     work.described.clear();
     work.effects_text.clear();
     work.prefetched.clear();
-    work.now = {};
+    work.progress = {};
     if (!work.commit.is_enabled()) return;
     work.commit.begin_request();
     work.held_results.clear();
@@ -357,12 +363,12 @@ void note_query(session_state& session, server_link& link, std::span<const std::
     work.query_text = text.substr(0, kept_statement_bytes);
     if (is_whole) {
         const std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, total - 6};
-        count_statements(session.cluster(), link, *work.facts);
-        note_sent(session, link, work.facts);
-        work.now.has_effects =
-            !work.facts->is_plain_read && routing::has_session_effects(*work.facts);
-        if (work.now.has_effects) work.effects_text = sql;
-        if (!work.facts->is_parsed) {
+        count_statements(session.cluster(), link, *work.request.facts);
+        note_sent(session, link, work.request.facts);
+        work.progress.has_effects =
+            !work.request.facts->is_plain_read && routing::has_session_effects(*work.request.facts);
+        if (work.progress.has_effects) work.effects_text = sql;
+        if (!work.request.facts->is_parsed) {
             client.log(config::message_level::log,
                        fmt::format("Unable to parse the query: \"{}\" from client {}({})",
                                    runtime::log::beginning_of(sql), client.peer_name(),
@@ -371,49 +377,51 @@ void note_query(session_state& session, server_link& link, std::span<const std::
         log_node_statement(client, work, link, {}, sql);
     } else {
         // A query that is too long to analyze counts as a write.
-        work.facts = session.home().unreadable_facts;
-        count_statements(session.cluster(), link, *work.facts);
-        note_sent(session, link, work.facts);
+        work.request.facts = session.home().unreadable_facts;
+        count_statements(session.cluster(), link, *work.request.facts);
+        note_sent(session, link, work.request.facts);
         work.long_text.emplace();
         log_node_statement(client, work, link, {}, "(statement longer than analyze_bytes_max)");
     }
     if (!link.statements.empty()) link.statements.erase(std::string{});
-    if (work.now.has_embedded_query)
+    if (work.progress.has_embedded_query)
         work.portals.close({});
     else
         drop_unnamed_objects(session.record, work);
     if (times_statements(client)) {
-        const auto target = target_on(link.node(), session.lease.main_node(), work.way.reason);
-        if (!work.timer.is_empty() || !time_single_statement(client, work, *work.facts, target))
+        const auto target =
+            target_on(link.node(), session.checkout.main_node(), work.request.reason);
+        if (!work.timer.is_empty() ||
+            !time_single_statement(client, work, *work.request.facts, target))
             time_query(client, session.record, work, text, target);
     }
 }
 
-void send_query(session_state& session, server_link& link, const unit& request,
+void send_query(session_state& session, server_link& link, const request_framing& framing,
                 std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     const auto total = protocol::peek_header(bytes)->total();
     // Inside an extended request, an internal Query or Sync would end the transaction. The server
     // may also skip the client's Query, and keep the unnamed statement.
-    const bool is_alone = !work.now.has_embedded_query;
-    if (is_alone && request.is_whole && work.facts.get() != work.way.plain_read &&
-        must_discard_sequences(session, link, work.facts))
+    const bool is_alone = !work.progress.has_embedded_query;
+    if (is_alone && framing.is_whole && work.request.facts.get() != work.request.plain_read &&
+        must_discard_sequences(session, link, work.request.facts))
         send_internal_query(session.home(), link, "DISCARD SEQUENCES");
-    note_query(session, link, bytes, request.is_whole);
+    note_query(session, link, bytes, framing.is_whole);
     if (is_alone && !link.statements.empty())
         close_stale_names(session.home(), session.record, work, link);
     const bool is_sent =
-        (work.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
-        (work.commit.is_enabled() && is_alone && request.is_whole &&
+        (work.request.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
+        (work.commit.is_enabled() && is_alone && framing.is_whole &&
          send_marked_query(session, link, bytes));
     if (!is_sent) {
         link.ledger.expect(protocol::expected_kind::query);
         link.send(bytes);
     }
     session.stream.begin_streaming(total - bytes.size());
-    work.now.sent_query(session.stream.streaming_bytes() > 0);
-    if (!request.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
+    work.progress.sent_query(session.stream.streaming_bytes() > 0);
+    if (!framing.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
 }
 
 void write_renamed(session_home& home, server_link& link, const request_message& item,
@@ -442,7 +450,7 @@ void note_message_sent(session_state& session, server_link& link, const request_
                        bool is_on_standby)
 {
     auto& work = session.work();
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     using protocol::expected_kind;
     std::uint32_t tag = 0;
     const bool is_journaled = item.names_portal && !item.is_broken;  // can be undone on error
@@ -463,7 +471,7 @@ void note_message_sent(session_state& session, server_link& link, const request_
     }
     const bool is_timed = item.type == 'P' || item.type == 'B' || item.type == 'E';
     if (is_timed && times_statements(session.client) && !link.ledger.is_skipping())
-        time_message(session.client, session.record, work, item, link.node(), lease.main_node());
+        time_message(session.client, session.record, work, item, link.node(), checkout.main_node());
     switch (item.type) {
     case 'P':
         // A statement whose text is truncated cannot be replayed on another connection.
@@ -514,9 +522,9 @@ void note_message_sent(session_state& session, server_link& link, const request_
         link.ledger.expect(expected_kind::close, tag);
         break;
     case 'S':
-        if (lease.links.size() > 1) end_request_elsewhere(session, &link);
+        if (checkout.links.size() > 1) end_request_elsewhere(session, &link);
         // The server ignores a Sync during COPY FROM STDIN, so the request continues.
-        work.now.sent_end(link.ledger.awaits_copy_data());
+        work.progress.sent_end(link.ledger.awaits_copy_data());
         link.ledger.expect(expected_kind::sync);
         break;
     case 'F': note_function_call_sent(session, link, item.function); break;
@@ -527,15 +535,15 @@ void note_message_sent(session_state& session, server_link& link, const request_
 void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    work.now.await_sync();
+    work.progress.await_sync();
     std::size_t unsent_from = 0;
-    const bool is_on_standby = link.node() != session.lease.main_node();
-    const bool may_rename = session.lease.shares_connections();
+    const bool is_on_standby = link.node() != session.checkout.main_node();
+    const bool may_rename = session.checkout.shares_connections();
     // Send all pieces with one system call.
-    link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
-    if (must_emulate_earlier_reads(session.transaction, session.lease, work, link))
+    link.is_corked = may_rename && std::ranges::any_of(work.request.items, is_renamed);
+    if (must_emulate_earlier_reads(session.transaction, session.checkout, work, link))
         emulate_earlier_reads(session.home(), session.transaction, work, link);
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         if (prepare_for_message(session, link, item,
                                 bytes.subspan(unsent_from, item.offset - unsent_from)))
             unsent_from = item.offset;
@@ -561,7 +569,7 @@ void send_extended(session_state& session, server_link& link, std::span<const st
     link.is_corked = false;
     // Flush every connection, because a Sync may be queued on the others too. pump() detects write
     // errors.
-    for (const auto& each : session.lease.links) (void)each->flush();
+    for (const auto& each : session.checkout.links) (void)each->flush();
 }
 
 }  // namespace pgtorii::core

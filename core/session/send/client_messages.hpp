@@ -12,10 +12,11 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
                bool runs_content = false);
 /// Records a statement's possible effects for the session's connections, its later reads and the
 /// query cache.
-void record_effects(session_state& session, server_link& link, const routing::verdict& verdict);
+void record_effects(session_state& session, server_link& link,
+                    const routing::statement_effects& effects);
 
 /// Clears the state of the previous request.
-void enter_request(unit_at_work& work);
+void enter_request(session_work& work);
 /// Scans the next part of a Query that is too long to buffer. Its effects are unknown unless it
 /// consists only of INSERT or similar statements.
 void read_long_text(session_state& session, std::span<const std::byte> part);
@@ -24,7 +25,7 @@ void note_query(session_state& session, server_link& link, std::span<const std::
                 bool is_whole);
 
 /// Sends as much of a Query as has arrived.
-void send_query(session_state& session, server_link& link, const unit& request,
+void send_query(session_state& session, server_link& link, const request_framing& framing,
                 std::span<const std::byte> bytes);
 /// Sends as much of a message as has arrived, with the statement's name on server connections.
 void write_renamed(session_home& home, server_link& link, const request_message& item,
@@ -33,7 +34,7 @@ void write_renamed(session_home& home, server_link& link, const request_message&
 /// the session's writes go to another connection.
 void note_message_sent(session_state& session, server_link& link, const request_message& item,
                        bool is_on_standby);
-/// Sends the messages in unit_at_work::items.
+/// Sends the messages in client_request::items.
 void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes);
 
 }  // namespace pgtorii::core

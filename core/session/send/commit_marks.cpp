@@ -35,15 +35,15 @@ commit_tracker::step next_step(session_state& session, const server_link& link, 
 {
     auto& commit = session.work().commit;
     const auto& tracker = session.record.tracker;
-    const bool is_main = link.node() == session.lease.main_node();
+    const bool is_main = link.node() == session.checkout.main_node();
     if (!is_main && !is_commit) return commit_tracker::step::none;
-    if (!is_main || !link.run || tracker.status() == 'E' || session.work().now.has_failed())
+    if (!is_main || !link.run || tracker.status() == 'E' || session.work().progress.has_failed())
         commit.give_up();
     return is_commit ? commit.before_commit()
                      : commit.before_sync(!tracker.unit_is_open() && tracker.unit_may_commit());
 }
 
-void send_mark(session_home& home, unit_at_work& work, server_link& link, commit_tracker::step step)
+void send_mark(session_home& home, session_work& work, server_link& link, commit_tracker::step step)
 {
     const bool withholds = step == commit_tracker::step::mark_and_withhold;
     internal_messages out{home, link, consumer::commit_mark};
@@ -57,7 +57,7 @@ void send_mark(session_home& home, unit_at_work& work, server_link& link, commit
     if (withholds) out.flush();
     out.send();
     if (withholds) link.withhold();
-    work.now.has_commit_mark = true;
+    work.progress.has_commit_mark = true;
 }
 
 void send_as_extended(session_home& home, server_link& link, std::string_view sql)
@@ -91,8 +91,8 @@ bool mark_before_message(session_state& session, server_link& link, const reques
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
     const bool is_commit = facts && is_plain_commit(*facts);
     if (item.type == 'F' || item.is_broken || (item.type == 'E' && !facts)) work.commit.give_up();
-    if (item.type == 'H') work.now.has_client_flush = true;
-    if (item.type == 'E') work.now.wants_early_replies = work.now.has_client_flush;
+    if (item.type == 'H') work.progress.has_client_flush = true;
+    if (item.type == 'E') work.progress.wants_early_replies = work.progress.has_client_flush;
     if ((item.type == 'P' || item.type == 'B' || item.type == 'D') && !is_commit)
         work.commit.note_message();
     if (item.type != 'S' && !(item.type == 'E' && is_commit)) return false;
@@ -109,9 +109,9 @@ bool send_marked_query(session_state& session, server_link& link, std::span<cons
 {
     auto& work = session.work();
     auto& home = session.home();
-    if (work.facts.get() == work.way.plain_read) return false;
+    if (work.request.facts.get() == work.request.plain_read) return false;
     auto sql = protocol::as_text(query.subspan(protocol::frame_header::size));
-    const bool is_commit = is_plain_commit(*work.facts);
+    const bool is_commit = is_plain_commit(*work.request.facts);
     if (sql.empty() || sql.find('\0') != sql.size() - 1 || has_parameter(sql))
         work.commit.give_up();
     const auto step = next_step(session, link, is_commit);

@@ -1,7 +1,7 @@
 #include "core/session/send/effect_checks.hpp"
 
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "routing/catalog/queries.hpp"
 
@@ -65,11 +65,11 @@ bool expects_effect_check(session_state& session)
 {
     const auto& work = session.work();
     const auto is_unknown = [&](const routing::query_facts_ptr& text) {
-        return text && text.get() != work.way.plain_read &&
+        return text && text.get() != work.request.plain_read &&
                possible_effects(session, text).catalog == routing::catalog_effect::unknown;
     };
-    if (work.items.empty()) return is_unknown(work.facts);
-    return std::ranges::any_of(work.items, [&](const request_message& item) {
+    if (work.request.items.empty()) return is_unknown(work.request.facts);
+    return std::ranges::any_of(work.request.items, [&](const request_message& item) {
         if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
         const auto& text = item.statement->facts;
         return is_unknown(item.statement->is_sql ? routing::content_of(text) : text);
@@ -112,7 +112,7 @@ void forget_prepared_checks(server_link& link)
 
 void queue_counter_baseline(session_state& session, server_link& link)
 {
-    if (!needs_effect_analysis(session.client, session.lease) || !expects_effect_check(session))
+    if (!needs_effect_analysis(session.client, session.checkout) || !expects_effect_check(session))
         return;
     internal_messages out{session.home(), link, consumer::counter_baseline};
     if (link.catalog_counters.loses_reported_rows()) {

@@ -21,17 +21,17 @@ void expect_queued_query(session_state& session, server_link& link,
     note_query(session, link, bytes, true);
 
     link.ledger.expect(protocol::expected_kind::query);
-    session.work().now.sent_query(false);
+    session.work().progress.sent_query(false);
 }
 
 void expect_queued_messages(session_state& session, server_link& link,
                             std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    const bool is_on_standby = link.node() != session.lease.main_node();
+    const bool is_on_standby = link.node() != session.checkout.main_node();
     record_portal(session.transaction, work, link.node());
-    work.now.await_sync();
-    for (const auto& item : work.items) {
+    work.progress.await_sync();
+    for (const auto& item : work.request.items) {
         note_message_sent(session, link, item, is_on_standby);
         if (needs_internal_describe(item, bytes.subspan(item.offset + item.total)))
             link.ledger.expect(protocol::expected_kind::describe_statement,
@@ -44,45 +44,42 @@ void expect_queued_messages(session_state& session, server_link& link,
 const queued_request& resume_queued(session_state& session, server_link& link)
 {
     auto& work = session.work();
-    auto& request = work.pipeline->advance();
-    const auto framed = request.framing();
-    work.items = std::move(request.items);
-    work.facts = request.facts;
-    work.way = request.way;
-    work.question = nullptr;
+    auto& queued = work.pipeline->advance();
+    const auto framed = queued.framing();
+    work.request = std::move(queued.request);
     // After concurrent DDL, an earlier request may have run new code that changed name resolution.
-    if (session.effects.facts_may_be_stale() && request.effect == request_effect::write)
-        request.verdict.writes = routing::extent::database;
-    session.client.log_received(request.bytes());
+    if (session.effects.facts_may_be_stale() && queued.effect == request_effect::write)
+        queued.effects.writes = routing::extent::database;
+    session.client.log_received(queued.bytes());
 
     session.transaction.enter_request(work.pipeline->main_node());
-    begin_sending(session, link, framed, request.bytes());
-    work.now.send_to(link.node());
+    begin_sending(session, link, framed, queued.bytes());
+    work.progress.send_to(link.node());
     session.pinning.note_request(session.home().loop.now());
-    if (session.client.catalog().has_changed_since(work.way.catalog_revision))
+    if (session.client.catalog().has_changed_since(work.request.catalog_revision))
         link.residue.add(residue::hidden_settings);
     // DISCARD SEQUENCES can be due here only if catalog facts have expired since the request was
     // sent. Leave it to the next request.
-    if (work.facts.get() != work.way.plain_read &&
-        must_discard_sequences(session, link, work.facts))
+    if (work.request.facts.get() != work.request.plain_read &&
+        must_discard_sequences(session, link, work.request.facts))
         link.residue.add(residue::foreign_sequences);
-    if (framed.type == unit::kind::query)
-        expect_queued_query(session, link, request.bytes());
+    if (framed.type == request_framing::kind::query)
+        expect_queued_query(session, link, queued.bytes());
     else
-        expect_queued_messages(session, link, request.bytes());
+        expect_queued_messages(session, link, queued.bytes());
     if (session.transaction.status() == 'T')
-        save_for_retry_in_transaction(session, link, framed, request.bytes());
+        save_for_retry_in_transaction(session, link, framed, queued.bytes());
     if (work.pipeline->was_canceled()) note_cancel_sent(session, link);
-    return request;
+    return queued;
 }
 
 void note_unanswered(session_state& session, server_link& link)
 {
     for (const auto& each : session.work().pipeline->queued()) {
-        record_effects(session, link, each.verdict);
+        record_effects(session, link, each.effects);
         session.client.log_received(each.bytes());
-        if (!each.items.empty() && session.client.settings->log_statement)
-            session.client.log_statement(each.items.front().statement->text);
+        if (!each.request.items.empty() && session.client.settings->log_statement)
+            session.client.log_statement(each.request.items.front().statement->text);
     }
     if (session.caching.writes) session.caching.writes->begin();
 }

@@ -31,56 +31,59 @@ bool is_retryable(session_state& session)
                    return each.is_read || each.kind == routing::statement_kind::begin;
                });
     };
-    if (work.items.empty() || work.way.is_single_statement) return is_harmless(work.facts);
-    return std::ranges::all_of(work.items, [&](const request_message& item) {
+    if (work.request.items.empty() || work.request.is_single_statement)
+        return is_harmless(work.request.facts);
+    return std::ranges::all_of(work.request.items, [&](const request_message& item) {
         return item.type != 'F' && (!item.statement || is_harmless(item.statement->facts));
     });
 }
 
 /// Returns true for a complete request of bounded size with one Query, or at most one Execute.
-bool is_small_request(const client& client, const unit_at_work& work, const unit& request)
+bool is_small_request(const client& client, const session_work& work,
+                      const request_framing& framing)
 {
-    if (std::cmp_greater(request.bytes, client.settings->repair_bytes_max) || !request.is_whole ||
-        !request.has_end)
+    if (std::cmp_greater(framing.bytes, client.settings->repair_bytes_max) || !framing.is_whole ||
+        !framing.has_end)
         return false;
-    return request.type == unit::kind::query || work.way.is_single_statement ||
-           (request.type == unit::kind::extended &&
-            std::ranges::count(work.items, 'E', &request_message::type) <= 1);
+    return framing.type == request_framing::kind::query || work.request.is_single_statement ||
+           (framing.type == request_framing::kind::extended &&
+            std::ranges::count(work.request.items, 'E', &request_message::type) <= 1);
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.
-void save_for_retry(session_state& session, const server_link& link, const unit& request,
+void save_for_retry(session_state& session, const server_link& link, const request_framing& framing,
                     std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     work.retry_buffer.forget();
-    const bool is_main = link.node() == session.lease.main_node();
-    if (session.transaction.status() != 'I' || session.lease.is_exclusive ||
+    const bool is_main = link.node() == session.checkout.main_node();
+    if (session.transaction.status() != 'I' || session.checkout.is_exclusive ||
         (is_main && !is_retryable(session)))
         return;
-    if (is_small_request(session.client, work, request))
+    if (is_small_request(session.client, work, framing))
         work.retry_buffer.save_request(bytes, is_main);
 }
 
 /// Starts the time after which leave_idle_standby() may act.
-void note_standby_use(client& client, unit_at_work& work)
+void note_standby_use(client& client, session_work& work)
 {
     if (!client.settings->load_balance_driver_transactions) return;
-    if (work.items.empty() || work.way.is_single_statement) work.standby.note_unnamed_portal(false);
+    if (work.request.items.empty() || work.request.is_single_statement)
+        work.standby.note_unnamed_portal(false);
     client.home.loop.arm(work.standby.restart_idle_limit(client.events, event_deferred),
                          fixed_limits.idle_standby);
 }
 
 /// Returns true if a request that has been sent in a transaction can be run again elsewhere.
-bool may_retry_in_transaction(const session_state& session, const unit& request)
+bool may_retry_in_transaction(const session_state& session, const request_framing& framing)
 {
     const auto& work = session.work();
-    if (!may_move_transaction(session) || !is_small_request(session.client, work, request))
+    if (!may_move_transaction(session) || !is_small_request(session.client, work, framing))
         return false;
     // A lost ROLLBACK is answered without a server.
-    return request.type != unit::kind::query ||
-           (!work.facts->is_multi() &&
-            work.facts->first().kind != routing::statement_kind::rollback);
+    return framing.type != request_framing::kind::query ||
+           (!work.request.facts->is_multi() &&
+            work.request.facts->first().kind != routing::statement_kind::rollback);
 }
 
 }  // namespace
@@ -89,7 +92,7 @@ void queue_begin(session_state& session, server_link& link)
 {
     internal_messages out{session.home(), link, consumer::prelude};
     out.parse({}, session.record.tracker.modes().begin_statement(false)).bind({}, {}).execute({});
-    const auto& items = session.work().items;
+    const auto& items = session.work().request.items;
     // A later Bind of the unnamed statement must not run this BEGIN.
     if (!items.empty() && (items.front().type != 'P' || items.front().name_bytes > 0)) {
         out.close_statement({});
@@ -97,95 +100,98 @@ void queue_begin(session_state& session, server_link& link)
     }
     out.queue();
     session.transaction.end_deferral();
-    session.work().now.has_sent_deferred_begin = true;
+    session.work().progress.has_sent_deferred_begin = true;
     session.cluster().counters.count(link.node(), routing::statement_class::other);
 }
 
-void record_portal(const transaction& transaction, unit_at_work& work, int node)
+void record_portal(const transaction& transaction, session_work& work, int node)
 {
-    if (transaction.status() != 'I' || !work.facts->is_plain_read)
-        work.portals.open_unnamed(work.items[work.items.size() - 2].statement, node);
+    if (transaction.status() != 'I' || !work.request.facts->is_plain_read)
+        work.portals.open_unnamed(work.request.items[work.request.items.size() - 2].statement,
+                                  node);
 }
 
-void begin_sending(session_state& session, const server_link& link, const unit& request,
+void begin_sending(session_state& session, const server_link& link, const request_framing& framing,
                    std::span<const std::byte> bytes)
 {
     session.transaction.forget_ended_reads();
     enter_request(session.work());
-    session.work().now.has_earlier_snapshot = session.record.tracker.has_standby_snapshot();
+    session.work().progress.has_earlier_snapshot = session.record.tracker.has_standby_snapshot();
     if (link.residue.has(residue::read_transaction))
         note_standby_use(session.client, session.work());
     session.work().reads.before_read(session.cluster().view->loss_count);
-    save_for_retry(session, link, request, bytes);
+    save_for_retry(session, link, framing, bytes);
 }
 
 void save_for_retry_in_transaction(session_state& session, const server_link& link,
-                                   const unit& request, std::span<const std::byte> bytes)
+                                   const request_framing& framing, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    if (work.now.has_earlier_snapshot) return;
-    const bool may_move = link.node() != session.lease.main_node() &&
-                          work.way.reason != routing::reason::portal_place;
-    if (may_move ? is_small_request(session.client, work, request)
-                 : may_retry_in_transaction(session, request))
+    if (work.progress.has_earlier_snapshot) return;
+    const bool may_move = link.node() != session.checkout.main_node() &&
+                          work.request.reason != routing::reason::portal_place;
+    if (may_move ? is_small_request(session.client, work, framing)
+                 : may_retry_in_transaction(session, framing))
         work.retry_buffer.save_request(bytes, !may_move);
 }
 
-void send_request(session_state& session, server_link& link, const unit& request)
+void send_request(session_state& session, server_link& link, const request_framing& framing)
 {
     auto& work = session.work();
-    auto& lease = session.lease;
+    auto& checkout = session.checkout;
     auto& transaction = session.transaction;
-    const auto bytes = session.client.input.bytes().first(request.bytes);
+    const auto bytes = session.client.input.bytes().first(framing.bytes);
     const bool is_new = !transaction.is_in_request();
-    const int main = lease.main_node();
+    const int main = checkout.main_node();
     const bool begins = transaction.is_deferred() && link.node() == main;
-    always_assert(!begins || (is_new && work.way.sends_deferred_begin));
-    const bool resets = may_reset_inline(session, request, link);
-    if (is_new) begin_sending(session, link, request, bytes);
+    always_assert(!begins || (is_new && work.request.sends_deferred_begin));
+    const bool resets = may_reset_inline(session, framing, link);
+    if (is_new) begin_sending(session, link, framing, bytes);
     if (lacks_application_name(session.client, link) && link.ledger.is_idle())
         send_internal_query(session.home(), link, application_name_sql(session.client));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
         close_dropped_statements(session.home(), session.record, link,
-                                 request.type != unit::kind::extended);
+                                 framing.type != request_framing::kind::extended);
     const bool is_idle = link.ledger.is_idle();
     if (link.catalog_counters.wants_baseline(session.home().loop.now()) && is_new && is_idle &&
-        link.node() == main && transaction.status() == 'I' && request.is_whole) [[unlikely]]
+        link.node() == main && transaction.status() == 'I' && framing.is_whole) [[unlikely]]
         queue_counter_baseline(session, link);
-    if (request.type != unit::kind::query && is_idle)
+    if (framing.type != request_framing::kind::query && is_idle)
         discard_sequences_before_request(session, link);
     if (is_new) transaction.enter_request(main);
-    work.now.send_to(link.node());
+    work.progress.send_to(link.node());
     // The request has waited, and was analyzed with older catalog facts than the connection's last
     // reset assumes. It may leave unnoticed settings, so the next client needs another reset.
-    if (session.client.catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
+    if (session.client.catalog().has_changed_since(work.request.catalog_revision)) [[unlikely]]
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
     link.residue.add(residue::client_requests);
     // Leading SET commands fire no trigger, and their connection may yet be exchanged.
     if (session.pinning.last_request_at() != clock::time_point::min() ||
-        session.lease.shares_connections() || !request.is_whole ||
+        session.checkout.shares_connections() || !framing.is_whole ||
         !cannot_see_custom_settings(transaction, work))
         session.pinning.note_request(link.last_request_at);
     if (resets) queue_reset(session, link);
     if (begins) queue_begin(session, link);
-    if (request.type != unit::kind::query && work.way.is_single_statement)
+    if (framing.type != request_framing::kind::query && work.request.is_single_statement)
         record_portal(transaction, work, link.node());
-    if (request.type == unit::kind::query) {
-        send_query(session, link, request, bytes);
-    } else if (!work.way.is_single_statement || !is_idle ||
+    if (framing.type == request_framing::kind::query) {
+        send_query(session, link, framing, bytes);
+    } else if (!work.request.is_single_statement || !is_idle ||
                !send_single_statement(session, link, bytes)) {
         work.portals.place(link.node());
         send_extended(session, link, bytes);
         // On the primary the rest of the request can be streamed, unless it may use portals on
         // other nodes, or conflict with what the transaction has read there.
-        if (work.now.is_open_ended()) {
-            work.now.awaits_bind = is_new && session.cluster().cache && only_describes(work.items);
-            work.now.continue_in_segments(
-                request.is_whole &&
-                (work.now.awaits_bind || link.node() != lease.main_node() ||
+        if (work.progress.is_open_ended()) {
+            work.progress.awaits_bind =
+                is_new && session.cluster().cache && only_describes(work.request.items);
+            work.progress.continue_in_segments(
+                framing.is_whole &&
+                (work.progress.awaits_bind || link.node() != checkout.main_node() ||
                  work.standby.has_reads() || session.record.tracker.has_standby_snapshot() ||
-                 (lease.links.size() > 1 && work.portals.has_on_other_nodes(lease.main_node()))));
+                 (checkout.links.size() > 1 &&
+                  work.portals.has_on_other_nodes(checkout.main_node()))));
         }
     }
     if (begins || resets) (void)link.flush();  // the next read detects a failure
@@ -196,7 +202,7 @@ void send_request(session_state& session, server_link& link, const unit& request
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
         if (!has_code && !has_unmovable_state(session)) work.retry_buffer.save_request(bytes, true);
     } else if (is_new && transaction.status() == 'T') {
-        save_for_retry_in_transaction(session, link, request, bytes);
+        save_for_retry_in_transaction(session, link, framing, bytes);
     }
     session.client.input.consume(bytes.size());
 }

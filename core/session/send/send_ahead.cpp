@@ -1,9 +1,10 @@
 #include "core/session/send/send_ahead.hpp"
 
+#include "core/base/scope_exit.hpp"
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/parameter_types.hpp"
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -20,32 +21,6 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Sets the analysis of the current request aside, so that the stages can examine a later one.
-/// Their results are in `later` afterwards.
-class scoped_analysis {
-public:
-    scoped_analysis(unit_at_work& work, queued_request& later) : work_(work), later_(later)
-    {
-        exchange();
-    }
-    ~scoped_analysis() { exchange(); }
-    scoped_analysis(const scoped_analysis&) = delete;
-    scoped_analysis& operator=(const scoped_analysis&) = delete;
-
-private:
-    void exchange()
-    {
-        std::swap(work_.items, later_.items);
-        std::swap(work_.facts, later_.facts);
-        std::swap(work_.way, later_.way);
-        std::swap(work_.question, question_);
-    }
-
-    unit_at_work& work_;
-    queued_request& later_;
-    routing::query_facts_ptr question_;
-};
-
 /// Returns true for a query, data change, BEGIN, COMMIT or ROLLBACK that changes no session state.
 bool can_pipeline(const client& client, const routing::query_facts& text)
 {
@@ -61,20 +36,20 @@ bool can_pipeline(const client& client, const routing::query_facts& text)
 
 /// Returns the possible effects of the analyzed request, or nullopt if later requests may depend on
 /// them.
-std::optional<routing::verdict> pipelined_effects(session_state& session, bool is_main)
+std::optional<routing::statement_effects> pipelined_effects(session_state& session, bool is_main)
 {
-    using routing::verdict;
-    const auto& text = session.work().facts;
-    if (text.get() == session.work().way.plain_read && !session.cluster().cache)
-        return verdict::harmless();
+    using routing::statement_effects;
+    const auto& text = session.work().request.facts;
+    if (text.get() == session.work().request.plain_read && !session.cluster().cache)
+        return statement_effects::harmless();
     auto found = possible_effects(session, text, is_main);
-    unsigned allowed = verdict::sequence_values | verdict::reads_sequences;
-    if (found.doubt != routing::doubt::none) {
+    unsigned allowed = statement_effects::sequence_values | statement_effects::reads_sequences;
+    if (found.uncertainty != routing::uncertainty::none) {
         // If no feature needs the exact effects, the catalog is not read and no check follows.
-        if (!routing::is_unlikely(found.doubt) ||
-            needs_effect_analysis(session.client, session.lease))
+        if (!routing::is_unlikely(found.uncertainty) ||
+            needs_effect_analysis(session.client, session.checkout))
             return std::nullopt;
-        allowed |= verdict::anything;
+        allowed |= statement_effects::anything;
     } else if (found.catalog != routing::catalog_effect::none) {
         return std::nullopt;
     }
@@ -86,7 +61,7 @@ std::optional<routing::verdict> pipelined_effects(session_state& session, bool i
 }
 
 request_effect classify_request(const routing::statement_facts& statement,
-                                const routing::verdict& verdict, bool is_main)
+                                const routing::statement_effects& effects, bool is_main)
 {
     if (!is_main) return request_effect::read;
     switch (statement.kind) {
@@ -95,9 +70,9 @@ request_effect classify_request(const routing::statement_facts& statement,
     case routing::statement_kind::rollback: return request_effect::rollback;
     default: break;
     }
-    if (verdict.runs_code || (!statement.is_read && !verdict.only_reads))
+    if (effects.runs_code || (!statement.is_read && !effects.only_reads))
         return request_effect::write;
-    return verdict.only_reads ? request_effect::read : request_effect::unproven_read;
+    return effects.only_reads ? request_effect::read : request_effect::unproven_read;
 }
 
 bool resolves_commits(const session_state& session)
@@ -136,14 +111,14 @@ bool has_no_work_due(const session_state& session, const server_link& link)
 {
     const auto& client = session.client;
     const auto& cluster = session.cluster();
-    const auto& lease = session.lease;
+    const auto& checkout = session.checkout;
     const auto& effects = session.effects;
     const auto& view = *cluster.view;
     if (client.is_over() || client.is_finishing || client.wants_cancel || cluster.paused)
         return false;
-    if (lease.main_node() != view.primary || link.node() == view.leaving ||
+    if (checkout.main_node() != view.primary || link.node() == view.leaving ||
         !view.is_current(link.node(), link.node_generation) ||
-        lease.rejects_connections(link.node()))
+        checkout.rejects_connections(link.node()))
         return false;
     if (link.cancels_under_way > 0 || link.residue.has(residue::late_cancel) ||
         link.residue.has(residue::lost) || !link.residue.accepts_messages())
@@ -153,60 +128,63 @@ bool has_no_work_due(const session_state& session, const server_link& link)
         return false;
     // Each retry returns requests to the input, which must not grow without bound.
     return client.input.capacity() <= 4 * pipeline::bytes_max &&
-           !session.work().retry_buffer.is_due() && !session.work().now.commit_wait.is_suspected();
+           !session.work().retry_buffer.is_due() &&
+           !session.work().progress.commit_wait.is_suspected();
 }
 
-/// Returns true if the extended-protocol request executes only the statement that `work.facts`
-/// describes, once, and creates no named statement or portal.
-bool runs_one_statement(const unit_at_work& work)
+/// Returns true if the extended-protocol request executes only the statement that
+/// `work.request.facts` describes, once, and creates no named statement or portal.
+bool runs_one_statement(const session_work& work)
 {
-    if (work.way.is_single_statement) return true;
+    if (work.request.is_single_statement) return true;
     std::string types;
-    for (const auto& item : work.items) {
+    for (const auto& item : work.request.items) {
         types += item.type;
         if (item.type == 'S') break;
-        if (!item.statement || item.statement != work.items.front().statement ||
-            item.statement->facts != work.facts || item.name_bytes > 0)
+        if (!item.statement || item.statement != work.request.items.front().statement ||
+            item.statement->facts != work.request.facts || item.name_bytes > 0)
             return false;
     }
-    return work.facts && (types == "BES" || types == "BDES" || types == "PBES" || types == "PBDES");
+    return work.request.facts &&
+           (types == "BES" || types == "BDES" || types == "PBES" || types == "PBDES");
 }
 
 /// Makes the current request the first of a pipeline. Returns false if none may follow it.
-bool begin_pipeline(session_state& session, const server_link& link, const unit& current)
+bool begin_pipeline(session_state& session, const server_link& link, const request_framing& current)
 {
     auto& work = session.work();
-    const auto& lease = session.lease;
+    const auto& checkout = session.checkout;
     const auto* const cache = session.cluster().cache;
-    const bool is_single =
-        current.type == unit::kind::query || (current.has_end && runs_one_statement(work));
-    if (!is_single || !current.is_whole || !can_pipeline(session.client, *work.facts)) return false;
+    const bool is_single = current.type == request_framing::kind::query ||
+                           (current.has_end && runs_one_statement(work));
+    if (!is_single || !current.is_whole || !can_pipeline(session.client, *work.request.facts))
+        return false;
     // The client does not expect a deferred BEGIN, a reset or a replayed Parse to fail, so nothing
     // is pipelined after them.
-    const bool has_replayed = !replaces_unnamed(work.items) && work.parses.size() > 0;
-    if (work.now.has_sent_deferred_begin || work.now.has_sent_reset || has_replayed ||
+    const bool has_replayed = !replaces_unnamed(work.request.items) && work.parses.size() > 0;
+    if (work.progress.has_sent_deferred_begin || work.progress.has_sent_reset || has_replayed ||
         work.retry_buffer.is_retrying() || session.transaction.status() == 'E')
         return false;
-    if (lease.listener() || lease.has_extra_slot() || (cache && cache->shared)) return false;
-    const bool is_main = link.node() == lease.main_node();
+    if (checkout.listener() || checkout.has_extra_slot() || (cache && cache->shared)) return false;
+    const bool is_main = link.node() == checkout.main_node();
     const auto found = pipelined_effects(session, is_main);
     if (!found) return false;
     work.pipeline =
-        std::make_unique<pipeline>(link.node(), lease.main_node(),
+        std::make_unique<pipeline>(link.node(), checkout.main_node(),
                                    session.transaction.status() != 'I', session.home().loop.now());
     session.causal.begin_pipeline(current.bytes);
-    const auto& statement = work.facts->first();
+    const auto& statement = work.request.facts->first();
     const auto effect = classify_request(statement, *found, is_main);
     const bool writes =
         effect != request_effect::commit && session.record.tracker.unit_may_commit();
     note_pipelined(session, statement, writes ? request_effect::write : effect,
-                   replaces_unnamed(work.items));
+                   replaces_unnamed(work.request.items));
     return true;
 }
 
 /// Finds a Query, or the messages of one statement up to their Sync, at the head of the input. The
 /// type is `none` if the request is incomplete, and `broken` if it is of any other form.
-unit frame_next_request(client& client)
+request_framing frame_next_request(client& client)
 {
     constexpr int message_count_max = 5;
     std::size_t at = 0;
@@ -219,55 +197,57 @@ unit frame_next_request(client& client)
             continue;
         }
         if (header->type == 'Q' && at == 0 && header->body_size() > 0)
-            return {.type = unit::kind::query, .bytes = end};
-        if (header->type == 'S') return {.type = unit::kind::extended, .bytes = end};
+            return {.type = request_framing::kind::query, .bytes = end};
+        if (header->type == 'S') return {.type = request_framing::kind::extended, .bytes = end};
         if (std::string_view{"PBDE"}.find(header->type) == std::string_view::npos) break;
         at = end;
         ++count;
     }
-    return {.type = unit::kind::broken};
+    return {.type = request_framing::kind::broken};
 }
 
 /// Analyzes and routes the next request. Returns false if it must wait for the earlier ones.
-bool examine_next(session_state& session, server_link& link, const unit& request,
+bool examine_next(session_state& session, server_link& link, const request_framing& framing,
                   queued_request& next)
 {
     auto& work = session.work();
     const auto& pipeline = *work.pipeline;
     const bool is_main = link.node() == pipeline.main_node();
-    const scoped_analysis scope{work, next};
-    const auto sql = analyze_ahead(session, request);
-    if (!sql || !can_pipeline(session.client, *work.facts)) return false;
+    // The stages examine the current request, so the next one takes its place meanwhile.
+    std::swap(work.request, next.request);
+    const scope_exit restore{[&] { std::swap(work.request, next.request); }};
+    const auto sql = analyze_ahead(session, framing);
+    if (!sql || !can_pipeline(session.client, *work.request.facts)) return false;
 
-    begin_routing(session, request.bytes);
-    const auto route = resolve(
-        session, decide_route(session, work.facts, *sql, request.type != unit::kind::query));
+    begin_routing(session, framing.bytes);
+    const auto route = resolve(session, decide_route(session, work.request.facts, *sql,
+                                                     framing.type != request_framing::kind::query));
     next.choice = route.choice;
-    if (work.question || route.choice.target == routing::target::local) return false;
+    if (work.request.question || route.choice.target == routing::target::local) return false;
     if (route.node != link.node() || must_wait(session, route)) {
         if (!pipeline.forces_primary_reads()) return false;
         next.choice = {routing::target::primary, routing::reason::multi_statement};
     }
-    if (may_conflict(session) && conflict_of(session, request, link)) return false;
-    work.way.reason = next.choice.reason;
+    if (may_conflict(session) && conflict_of(session, framing, link)) return false;
+    work.request.reason = next.choice.reason;
 
     auto found = pipelined_effects(session, is_main);
     if (!found || !is_ready_for_pipelining(session, link)) return false;
-    next.verdict = std::move(*found);
-    next.effect = classify_request(work.facts->first(), next.verdict, is_main);
-    if (is_main && next.verdict.state != 0 && link.residue.has(residue::foreign_sequences))
+    next.effects = std::move(*found);
+    next.effect = classify_request(work.request.facts->first(), next.effects, is_main);
+    if (is_main && next.effects.state != 0 && link.residue.has(residue::foreign_sequences))
         return false;
     if (next.effect == request_effect::begin) return !pipeline.is_in_block();
     return !pipeline.would_commit(next.effect) || !resolves_commits(session);
 }
 
 /// Appends the request to the connection's output.
-void write_request(session_home& home, server_link& link, const queued_request& request)
+void write_request(session_home& home, server_link& link, const queued_request& queued)
 {
-    auto rest = request.bytes();
+    auto rest = queued.bytes();
     link.is_corked = true;
-    if (!request.items.empty()) {
-        const auto& first = request.items.front();
+    if (!queued.request.items.empty()) {
+        const auto& first = queued.request.items.front();
         if (is_renamed(first))
             write_renamed(home, link, first, rest.first(first.total));
         else
@@ -288,9 +268,10 @@ bool send_next(session_state& session, server_link& link)
     auto& client = session.client;
     auto& pipeline = *session.work().pipeline;
     const auto framed = frame_next_request(client);
-    if (framed.type == unit::kind::none) return false;
+    if (framed.type == request_framing::kind::none) return false;
     queued_request next;
-    if (framed.type == unit::kind::broken || !examine_next(session, link, framed, next)) {
+    if (framed.type == request_framing::kind::broken ||
+        !examine_next(session, link, framed, next)) {
         pipeline.close();
         return false;
     }
@@ -298,32 +279,33 @@ bool send_next(session_state& session, server_link& link)
     client.input.consume(framed.bytes);
     // The server may commit before the request becomes the current one.
     if (session.cluster().cache && link.node() == pipeline.main_node()) {
-        suspend_results(client, next.verdict, pipeline.cache_guard);
+        suspend_results(client, next.effects, pipeline.cache_guard);
         if (next.effect == request_effect::commit && session.caching.writes)
             session.caching.writes->begin();
     }
     const auto effect = next.effect;
     pipeline.push(std::move(next));
     const auto& sent = pipeline.queued().back();
-    note_pipelined(session, sent.facts->first(), effect, replaces_unnamed(sent.items));
+    note_pipelined(session, sent.request.facts->first(), effect,
+                   replaces_unnamed(sent.request.items));
     write_request(session.home(), link, sent);
     return true;
 }
 
 }  // namespace
 
-void send_ahead(session_state& session, server_link& link, const unit& current)
+void send_ahead(session_state& session, server_link& link, const request_framing& current)
 {
     auto& work = session.work();
-    if (work.now.is_open_ended() || link.ledger.is_idle()) return;
+    if (work.progress.is_open_ended() || link.ledger.is_idle()) return;
     if (work.pipeline && !work.pipeline->wants_more()) return;
     if (!has_no_work_due(session, link)) return;
     if (!work.pipeline && !begin_pipeline(session, link, current)) return;
     auto& pipeline = *work.pipeline;
-    const auto& lease = session.lease;
-    if (pipeline.has_advanced() &&
-        (pipeline.has_expired(session.home().loop.now()) ||
-         (lease.shares_connections() && !pipeline.is_in_block() && lease.has_waiting_clients())))
+    const auto& checkout = session.checkout;
+    if (pipeline.has_advanced() && (pipeline.has_expired(session.home().loop.now()) ||
+                                    (checkout.shares_connections() && !pipeline.is_in_block() &&
+                                     checkout.has_waiting_clients())))
         return pipeline.close();
     // The requests collect in the connection's output buffer, up to the pipeline's limits. relay()
     // sends them.

@@ -29,14 +29,14 @@ bool send_single_statement(session_state& session, server_link& link,
 {
     using protocol::expected_kind;
     auto& work = session.work();
-    const auto& first = work.items.front();
+    const auto& first = work.request.items.front();
     const auto& statement = *first.statement;
     const bool has_parse = first.type == 'P';
     const bool is_plain =
         !session.cluster().cache && !is_logged(*session.client.settings) &&
         (has_parse || !lacks_statement(session.record, link, statement, statement.link_name()));
     const bool may_need_mark = work.commit.is_enabled() &&
-                               statement.facts.get() != work.way.plain_read &&
+                               statement.facts.get() != work.request.plain_read &&
                                statement.facts->first().kind != routing::statement_kind::begin;
     if (!is_plain || may_need_mark) return false;
     if (has_parse && needs_internal_describe(first, bytes.subspan(first.total))) return false;
@@ -48,16 +48,16 @@ bool send_single_statement(session_state& session, server_link& link,
     // Keep the statement, so that its shared name in an error can be replaced by the client's name.
     const bool uses_shared_name = is_renamed(first);
     ledger.expect(expected_kind::bind, uses_shared_name ? work.bound.add(first.statement) : 0);
-    const bool is_described = work.items[work.items.size() - 3].type == 'D';
+    const bool is_described = work.request.items[work.request.items.size() - 3].type == 'D';
     if (is_described) {
         // On a connection that the session keeps, the server itself reports a changed result type.
         const bool records_result_type =
             !statement.name.empty() &&
-            (session.lease.shares_connections() || statement.described_on != link.connected_at);
+            (session.checkout.shares_connections() || statement.described_on != link.connected_at);
         ledger.expect(expected_kind::describe_portal,
                       records_result_type ? work.described.add(first.statement) : 0);
     }
-    const auto& run = work.items[work.items.size() - 2].statement;
+    const auto& run = work.request.items[work.request.items.size() - 2].statement;
     const bool has_effects =
         !run->facts->is_plain_read && routing::has_session_effects(*run->facts);
     ledger.expect(expected_kind::execute, has_effects ? work.executes.add(run) : 0);
@@ -66,7 +66,8 @@ bool send_single_statement(session_state& session, server_link& link,
     note_sent(session, link, run->facts);
     if (run->has_bound_settings()) note_bound_settings(session, link, *run);
     if (times_statements(session.client)) {
-        const auto target = target_on(link.node(), session.lease.main_node(), work.way.reason);
+        const auto target =
+            target_on(link.node(), session.checkout.main_node(), work.request.reason);
         if (!time_single_statement(session.client, work, *run->facts, target))
             time_execute(session.client, session.record, work, run, target);
     }

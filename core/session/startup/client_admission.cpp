@@ -63,7 +63,7 @@ int client_login::choose_login_standby(bool accepts_any) const
         }
         const bool may_be_primary = view.primary < 0 && node.role == ha::node_role::unknown;
         if (may_be_primary && !accepts_any) return -1;
-        if (found < 0 && !lease_.avoids(node.id)) found = node.id;
+        if (found < 0 && !checkout_.avoids(node.id)) found = node.id;
     }
     return found;
 }
@@ -73,16 +73,16 @@ int client_login::choose_login_standby(bool accepts_any) const
 task<int> client_login::find_login_node(bool needs_primary, clock::time_point give_up_at)
 {
     const int primary = client_.cluster().view->primary;
-    if (primary >= 0 && !lease_.avoids(primary) && !lease_.rejects_connections(primary))
+    if (primary >= 0 && !checkout_.avoids(primary) && !checkout_.rejects_connections(primary))
         co_return primary;
     const int other = needs_primary ? -1 : choose_login_standby(false);
     if (other >= 0) co_return other;
     const auto until = std::min(give_up_at, home_.loop.now() + login_primary_wait);
-    if (co_await lease_.wait_for_primary(until)) co_return client_.cluster().view->primary;
+    if (co_await checkout_.wait_for_primary(until)) co_return client_.cluster().view->primary;
     const int any = choose_login_standby(true);
     if (any >= 0) co_return any;
     for (const auto& node : client_.cluster().view->nodes) {
-        if (lease_.is_for_logins_only(node.id) && !lease_.avoids(node.id)) co_return node.id;
+        if (checkout_.is_for_logins_only(node.id) && !checkout_.avoids(node.id)) co_return node.id;
     }
     // The primary's own error is more useful than a report that no server is available.
     co_return client_.cluster().view->is_valid(client_.cluster().view->primary)
@@ -101,7 +101,7 @@ bool client_login::may_try_another(const server_link& link, opening& outcome)
                              "The standby has not replayed a change of the role or its defaults."};
     }
     if (outcome.what != opening::outcome::unreachable) return false;
-    lease_.avoid(link.node());
+    checkout_.avoid(link.node());
     if (outcome.error.sqlstate.empty()) {
         outcome.error = {.sqlstate = "57P03",
                          .message =
@@ -186,27 +186,27 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
             break;
         }
         if (node >= 0) {
-            auto new_connection = co_await lease_.make_connection(node);
+            auto new_connection = co_await checkout_.make_connection(node);
             if (!new_connection) {
                 last.what = opening::outcome::no_room;
                 last.error = no_room_error(node);
                 break;
             }
-            lease_.links.push_back(std::move(new_connection));
-            auto& link = *lease_.links.back();
+            checkout_.links.push_back(std::move(new_connection));
+            auto& link = *checkout_.links.back();
             const bool is_settled = needs_primary || node == client_.cluster().view->primary;
             const bool relays_now = relays && (!is_unauthenticated || is_settled);
-            lease::challenge_relay relay;
+            checkout::challenge_relay relay;
             if (relays_now) {
                 relay = [this](server_link& server, std::span<const std::byte> challenge_bytes,
                                bool is_answered) {
                     return relay_challenge(server, challenge_bytes, is_answered);
                 };
             }
-            last = co_await lease_.open(link, relay);
+            last = co_await checkout_.open(link, relay);
             if (last.what == opening::outcome::ready) co_return last;
             const bool can_continue = may_try_another(link, last);
-            lease_.drop(link);
+            checkout_.drop(link);
             // A standby that lags may lack the role, its password or the database. If the primary
             // has no free connection, report that instead of the standby's rejection.
             if (is_settled && last.error.sqlstate == "53300") primary_full = last.error;
@@ -227,23 +227,23 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
         }
         if (home_.loop.now() >= give_up_at) break;
         const bool was_last = node < 0 || node == client_.cluster().view->primary;
-        if (was_last && home_.loop.now() >= lease_.outage_wait_end()) break;
+        if (was_last && home_.loop.now() >= checkout_.outage_wait_end()) break;
     }
     if (last.what == opening::outcome::unreachable) {
         if (last.error.message.empty()) last.error = no_server_error();
         if (last.error.hint.empty()) last.error.hint = client_.cluster().view->outage.hint;
     }
-    lease_.release_pool_slots();  // do not hold a slot while waiting for the client
+    checkout_.release_pool_slots();  // do not hold a slot while waiting for the client
     co_return last;
 }
 
 /// Waits for RESUME. authentication_timeout does not run meanwhile.
 task<> client_login::wait_while_paused()
 {
-    if (!lease_.is_blocked_by_pause()) co_return;
+    if (!checkout_.is_blocked_by_pause()) co_return;
     release_waiters();
     timeout_.stop();
-    co_await lease_.wait_for_resume();
+    co_await checkout_.wait_for_resume();
     timeout_.start(client_.settings->authentication_timeout);
 }
 
@@ -265,10 +265,10 @@ task<std::optional<opening>> client_login::open_unless_cached(login_need need, b
     co_await wait_while_paused();
     auto& pool = client_.cluster().links;
     const bool is_unauthenticated = relays && !client_.pool->credential;
-    if (!lease_.has_primary_slot() &&
-        !(is_unauthenticated ? pool.has_free_turn(*client_.pool) : lease_.try_primary_slot()))
-        lease_.take_extra_slot();
-    if (lease_.has_extra_slot()) {
+    if (!checkout_.has_primary_slot() &&
+        !(is_unauthenticated ? pool.has_free_turn(*client_.pool) : checkout_.try_primary_slot()))
+        checkout_.take_extra_slot();
+    if (checkout_.has_extra_slot()) {
         // The extra pool slot is never held while waiting for a client. A login that must be
         // relayed queues for a normal slot.
         auto outcome = co_await open_with_slot(false, waited);
@@ -278,14 +278,14 @@ task<std::optional<opening>> client_login::open_unless_cached(login_need need, b
         if (outcome.what == opening::outcome::challenged) release_waiters();
     }
     opening outcome;
-    const auto slot_result = co_await lease_.take_primary_slot(false, is_unauthenticated);
-    if (slot_result == lease::pool_slot_outcome::taken) {
+    const auto slot_result = co_await checkout_.take_primary_slot(false, is_unauthenticated);
+    if (slot_result == checkout::pool_slot_outcome::taken) {
         if (!is_cached(need)) co_return co_await open_with_slot(relays, waited);
-        lease_.release_pool_slots();
+        checkout_.release_pool_slots();
         co_return std::nullopt;
     }
     outcome.what = opening::outcome::abandoned;
-    if (slot_result == lease::pool_slot_outcome::refused) {
+    if (slot_result == checkout::pool_slot_outcome::refused) {
         outcome.what = opening::outcome::no_room;
         outcome.error = {.sqlstate = "53300", .message = "sorry, too many clients already"};
     }

@@ -81,7 +81,7 @@ constexpr const char* method_of(config::hba_method method)
 /// pool that its links are opened for.
 void client_login::adopt_credential(credential_ptr proven)
 {
-    lease_.release_pool_slots();
+    checkout_.release_pool_slots();
     if (proven && !proven->can_prove()) proven = nullptr;
     client_.join(client_.cluster().links.find(client_.pool->key, client_.user(), client_.database(),
                                               proven, alias()),

@@ -24,7 +24,7 @@ runtime::task<> client_login::join_current_pool()
         if (auto current = cluster.links.current_of(client_.pool); current != client_.pool)
             client_.join(std::move(current), std::string{client_.startup_application_name()});
         if (!cluster.links.needs_defaults_check(*client_.pool, since) ||
-            lease_.is_blocked_by_pause() || client_.is_over() || client_.is_timed_out() ||
+            checkout_.is_blocked_by_pause() || client_.is_over() || client_.is_timed_out() ||
             clock::now() >= until || !cluster.catalog().check_defaults(client_.pool))
             co_return;
         co_await pause_login(pause);

@@ -27,7 +27,7 @@ bool tells_of_users(const protocol::pg_error& refusal)
 }  // namespace
 
 /// What a login needs takes no memory behind it.
-task<bool> client_login::log_in(client& who, lease& links)
+task<bool> client_login::log_in(client& who, checkout& links)
 {
     client_login login{who, links};
     const bool is_in = co_await login.log_in();
@@ -51,7 +51,7 @@ task<bool> client_login::log_in()
         const bool is_physical = asked.replication == protocol::replication_mode::physical;
         asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
     }
-    lease_.select_cluster(home_.cluster_for(asked.database));
+    checkout_.select_cluster(home_.cluster_for(asked.database));
     join_pool(asked);
     if (client_.settings->log_hostname) co_await resolve_peer_name();
     const auto key = home_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
@@ -210,9 +210,9 @@ void client_login::enter_console(const cancel_key& key)
 /// welcome is his too; else one is asked.
 task<bool> client_login::enter(const cancel_key& key)
 {
-    while (lease_.links.empty()) {
+    while (checkout_.links.empty()) {
         const auto known = co_await find_cached_login();
-        if (!lease_.links.empty()) break;
+        if (!checkout_.links.empty()) break;
         if (known) {
             if (client_.is_timed_out() && !client_.is_over())
                 client_.send_fatal(protocol::authentication_late());
@@ -233,8 +233,8 @@ task<std::shared_ptr<const welcome>> client_login::find_cached_login()
     co_await join_current_pool();
     auto known = client_.cluster().links.welcome_of(
         *client_.pool, home_.loop.now() - client_.settings->auth_cache_expire);
-    if (known) co_await lease_.connect_during_login(needs_server_check_);
-    if (known && lease_.links.empty() && needs_server_check_)
+    if (known) co_await checkout_.connect_during_login(needs_server_check_);
+    if (known && checkout_.links.empty() && needs_server_check_)
         co_await verify_password_again(known->told_at);
     if (client_.pool->login.is_retired()) known = nullptr;
     co_return known;
@@ -268,7 +268,7 @@ task<bool> client_login::complete_server_login(opening outcome)
     if (needs_server_check_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
         // A server that asks for nothing can't tell us whether the password is right; and what
         // else it says of the user is nobody's business who has not proven to be him.
-        if (is_in) lease_.drop(*lease_.links.back());
+        if (is_in) checkout_.drop(*checkout_.links.back());
         release_waiters();
         co_await refuse_login(
             protocol::password_failed(client_.user()),
@@ -285,15 +285,15 @@ task<bool> client_login::complete_server_login(opening outcome)
 
 bool client_login::finish_login_with_connection(const cancel_key& key)
 {
-    lease_.note_authenticated();
-    auto& link = *lease_.links.back();
+    checkout_.note_authenticated();
+    auto& link = *checkout_.links.back();
     // These sessions cannot exist without their connection.
     const bool is_exclusive = link.residue.has(residue::client_secret) || client_.is_replication;
-    if (lease_.is_for_logins_only(link.node())) {
+    if (checkout_.is_for_logins_only(link.node())) {
         if (is_exclusive) client_.send_fatal(no_server_error());
-        const bool is_in = !is_exclusive && admit(lease_.startup_parameters_of(link), key, {});
-        lease_.drop(link);
-        lease_.release_pool_slots();
+        const bool is_in = !is_exclusive && admit(checkout_.startup_parameters_of(link), key, {});
+        checkout_.drop(link);
+        checkout_.release_pool_slots();
         return is_in;
     }
     // Such a session reads where it has logged in, however far that server lags.
@@ -303,22 +303,22 @@ bool client_login::finish_login_with_connection(const cancel_key& key)
                             .message = "no primary server is available",
                             .detail = "With causal_reads = cluster, a session whose password "
                                       "pgtorii does not know needs the primary."});
-        lease_.drop(link);
-        lease_.release_pool_slots();
+        checkout_.drop(link);
+        checkout_.release_pool_slots();
         return false;
     }
-    lease_.is_exclusive = is_exclusive;
-    const auto told = lease_.startup_parameters_of(link);
+    checkout_.is_exclusive = is_exclusive;
+    const auto told = checkout_.startup_parameters_of(link);
     if (has_server_user_) link.login_notices.clear();  // they are about another role
     const bool is_in = admit(told, key, std::exchange(link.login_notices, {}));
     // What a standby asks for nothing may need a password at the primary: that is no proof for the
     // next.
     const bool is_proof =
         client_.pool->credential || link.node() == client_.cluster().view->primary;
-    if (!is_exclusive && is_proof) lease_.cache_startup_parameters(told);
+    if (!is_exclusive && is_proof) checkout_.cache_startup_parameters(told);
     client_.pool->family->logins.set_shared(!is_exclusive &&
                                             !link.residue.has(residue::login_trigger));
-    lease_.keep_or_release_login_connection();
+    checkout_.keep_or_release_login_connection();
     return is_in;
 }
 

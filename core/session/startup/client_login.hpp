@@ -6,8 +6,8 @@
 #include "core/runtime/loop/awaited_value.hpp"
 #include "core/runtime/loop/side_threads.hpp"
 #include "core/runtime/loop/task.hpp"
+#include "core/session/parts/checkout.hpp"
 #include "core/session/parts/client.hpp"
-#include "core/session/parts/lease.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/startup/client_wait.hpp"
 #include "core/session/worker/session_home.hpp"
@@ -41,7 +41,7 @@ inline constexpr const char* unknown_password_hint =
 class client_login {
 public:
     /// Returns false if the session is over. The client has then received the error, if any.
-    static runtime::task<bool> log_in(client& client, lease& lease);
+    static runtime::task<bool> log_in(client& client, checkout& checkout);
 
 private:
     /// The information that a login needs from a server.
@@ -51,7 +51,10 @@ private:
         own_connection,  ///< The result of another login cannot be reused.
     };
 
-    client_login(client& client, lease& lease) : client_(client), home_(client.home), lease_(lease)
+    client_login(client& client, checkout& checkout)
+        : client_(client),
+          home_(client.home),
+          checkout_(checkout)
     {
     }
 
@@ -154,7 +157,7 @@ private:
 
     client& client_;
     session_home& home_;
-    lease& lease_;
+    checkout& checkout_;
     std::optional<login_queue::entry> queued_;
     client_wait wait_{client_};
     scoped_timeout timeout_{client_};  // authentication_timeout

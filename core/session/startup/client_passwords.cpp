@@ -66,7 +66,7 @@ task<bool> client_login::wait_for_login_step()
 task<std::size_t> client_login::await_answer(bool wants_sasl)
 {
     runtime::deadline response_deadline{client_.events, event_pause};
-    if (lease_.has_primary_slot()) home_.loop.arm(response_deadline, relay_timeout);
+    if (checkout_.has_primary_slot()) home_.loop.arm(response_deadline, relay_timeout);
     for (;;) {
         const auto buffered = client_.input.bytes();
         const auto header = protocol::peek_header(buffered);
@@ -88,19 +88,19 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
             continue;
         wait_.continue_step();
         if (!co_await wait_for_login_step()) co_return 0;
-        if (lease_.has_dead_connection()) {
+        if (checkout_.has_dead_connection()) {
             // The server that sent the challenge is down.
             client_.send_fatal(
                 {.sqlstate = "57P03",
                  .message = fmt::format("server {} went down while it waited for the "
                                         "client's password",
-                                        lease_.links.back()->node())});
+                                        checkout_.links.back()->node())});
             co_return 0;
         }
         if (!response_deadline.has_passed()) continue;
         // A slow or malicious client must not keep a pool slot and a server connection from other
         // clients.
-        if (lease_.has_waiting_clients() || client_.cluster().links.has_strangers()) {
+        if (checkout_.has_waiting_clients() || client_.cluster().links.has_strangers()) {
             refuse_answer(protocol::authentication_late());
             co_return 0;
         }

@@ -51,20 +51,21 @@ task<> client_login::log_in_for_verification()
     auto& links = client_.cluster().links;
     const auto view = client_.cluster().view;
     const int node = view->primary;
-    if (!view->is_valid(node) || lease_.rejects_connections(node) || lease_.is_blocked_by_pause())
+    if (!view->is_valid(node) || checkout_.rejects_connections(node) ||
+        checkout_.is_blocked_by_pause())
         co_return;
-    if (!lease_.has_primary_slot()) lease_.take_extra_slot();
-    const bool has_slot = lease_.has_primary_slot() || lease_.has_extra_slot();
+    if (!checkout_.has_primary_slot()) checkout_.take_extra_slot();
+    const bool has_slot = checkout_.has_primary_slot() || checkout_.has_extra_slot();
     auto new_connection = has_slot ? links.make(client_.pool, node) : nullptr;
     if (!new_connection) {
         links.retire(*client_.pool);  // forces a full login, which waits for a slot
-        co_return lease_.release_pool_slots();
+        co_return checkout_.release_pool_slots();
     }
     const auto login_pool = client_.pool;
-    auto& link = *lease_.links.emplace_back(std::move(new_connection));
+    auto& link = *checkout_.links.emplace_back(std::move(new_connection));
     timeout_.stop();
     timeout_.start(verification_timeout);
-    const auto outcome = co_await lease_.open(link, {});
+    const auto outcome = co_await checkout_.open(link, {});
     timeout_.stop();
     timeout_.start(client_.settings->authentication_timeout);
     // Stop trusting the cached login if changed defaults have led to another pool, or if the server
@@ -73,8 +74,8 @@ task<> client_login::log_in_for_verification()
         (outcome.what == opening::outcome::ready && !outcome.is_proven))
         links.retire(*client_.pool);
     // Keeping the connection would grow the pool with each verification.
-    lease_.drop(link);
-    lease_.release_pool_slots();
+    checkout_.drop(link);
+    checkout_.release_pool_slots();
 }
 
 /// Registers the pool for the periodic role checks. The role's name is the one that the server has

@@ -36,15 +36,15 @@ void session_home::apply_settings()
     proxy_networks_ = config::network_list{settings->proxy_protocol_networks};
 }
 
-std::unique_ptr<unit_at_work> session_home::take_work()
+std::unique_ptr<session_work> session_home::take_work()
 {
-    if (spare_work_.empty()) return std::make_unique<unit_at_work>();
+    if (spare_work_.empty()) return std::make_unique<session_work>();
     auto spare = std::move(spare_work_.back());
     spare_work_.pop_back();
     return spare;
 }
 
-void session_home::return_work(std::unique_ptr<unit_at_work> done)
+void session_home::return_work(std::unique_ptr<session_work> done)
 {
     done->stop_resting();
     if (spare_work_.size() == spare_work_count_max) return;

@@ -14,7 +14,7 @@
 #include "core/runtime/loop/side_threads.hpp"
 #include "core/runtime/loop/worker.hpp"
 #include "core/runtime/tls/tls_context.hpp"
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/session_work.hpp"
 #include "core/session/worker/console_request.hpp"
 #include "core/session/worker/hosted_session.hpp"
 #include "core/settings/shared_settings.hpp"
@@ -136,12 +136,12 @@ public:
     const routing::query_facts_ptr
         unreadable_facts;  ///< Of a text that is too long to be looked at.
     std::minstd_rand random;
-    /// Room for a unit of a session, as new.
-    std::unique_ptr<unit_at_work> take_work();
+    /// Room for a request of a session, as new.
+    std::unique_ptr<session_work> take_work();
     /// The session goes idle. Most of those that do soon have more to do, and find it where it was.
-    /// Of more than that it is taken away for others, so that there is as much of it as units are
-    /// under way.
-    void rest(std::unique_ptr<unit_at_work>& work)
+    /// Of more than that it is taken away for others, so that there is as much of it as requests
+    /// are under way.
+    void rest(std::unique_ptr<session_work>& work)
     {
         auto& place = resting_[next_place_++ % resting_.size()];
         if (place) return_work(std::move(*place));
@@ -205,10 +205,10 @@ private:
     static constexpr std::size_t spare_work_count_max = 128;
 
     void apply_settings();
-    void return_work(std::unique_ptr<unit_at_work> done);
+    void return_work(std::unique_ptr<session_work> done);
 
-    std::vector<std::unique_ptr<unit_at_work>> spare_work_;  // the one used last at the end
-    std::array<std::unique_ptr<unit_at_work>*, spare_work_count_max>
+    std::vector<std::unique_ptr<session_work>> spare_work_;  // the one used last at the end
+    std::array<std::unique_ptr<session_work>*, spare_work_count_max>
         resting_{};  // of idle sessions
     std::size_t next_place_ = 0;
     std::unordered_map<std::uint64_t, std::unique_ptr<hosted_session>> sessions_;

@@ -49,9 +49,9 @@ private:
             tracker_.note_statement(facts);
         // In this model an UPDATE finds no row, so it gets no XID. The unparsed text commits,
         // begins again and writes.
-        auto found = routing::verdict::harmless();
+        auto found = routing::statement_effects::harmless();
         found.only_reads = !routing::writes_rows(facts);
-        tracker_.note_verdict(facts.kind == unparsed ? routing::verdict{} : found);
+        tracker_.note_effects(facts.kind == unparsed ? routing::statement_effects{} : found);
         if (facts.kind == commit || facts.kind == rollback || facts.kind == unparsed)
             end(facts.kind != rollback);
         is_in_block_ |= facts.kind == begin || facts.kind == unparsed;

@@ -17,7 +17,7 @@ connection_residue residue_of(std::uint32_t bits)
         if (!is_wanted)
             made.remove(rule.what);
         else if (rule.what == residue::unknown_state)
-            made.add_unknown_state(routing::doubt::function, false);
+            made.add_unknown_state(routing::uncertainty::function, false);
         else
             made.add(rule.what);
     }
@@ -78,15 +78,15 @@ TEST_CASE("No combination of leftover state reaches another client without its c
 TEST_CASE("Unknown state keeps its strongest reason until it is cleaned up")
 {
     auto carried = residue_of(0);
-    carried.add_unknown_state(routing::doubt::hidden_text, true);
-    carried.add_unknown_state(routing::doubt::no_facts, true);
-    CHECK(carried.doubt() == routing::doubt::hidden_text);
+    carried.add_unknown_state(routing::uncertainty::hidden_text, true);
+    carried.add_unknown_state(routing::uncertainty::no_facts, true);
+    CHECK(carried.uncertainty() == routing::uncertainty::hidden_text);
     CHECK(carried.has_unknown_standby_state());
     if (GENERATE(false, true))
         carried.note_discard_all();
     else
         CHECK(carried.remove(residue::unknown_state));
-    CHECK(carried.doubt() == routing::doubt::none);
+    CHECK(carried.uncertainty() == routing::uncertainty::none);
     CHECK_FALSE(carried.has_unknown_standby_state());
 }
 

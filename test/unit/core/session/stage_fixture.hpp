@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/checkout/checkout.hpp"
+#include "core/session/checkout/check_out.hpp"
 #include "core/session/finish/finish.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/relay.hpp"
@@ -63,7 +63,7 @@ public:
         add_idle_connection(primary, primary_node);
         add_idle_connection(standby, standby_node);
         session.take_work();
-        session.lease.select_cluster(*cluster_);
+        session.checkout.select_cluster(*cluster_);
         session.client.join(pool_, {});
         session.client.begin_statistics();
         session.client.is_logged_in = session.client.is_served = true;
@@ -121,14 +121,14 @@ public:
 
     // A request passes the stages read, analyze, route, check out, send and relay. Each function
     // below takes a new request through them, up to the stage in its name.
-    const unit& read(const messages& sent)
+    const request_framing& read(const messages& sent)
     {
         send_from(client, sent);
         session.client.begin_request();
         return request = read_request(session);
     }
     analyzed_request analyze(const messages& sent) { return analyze_request(session, read(sent)); }
-    const unit_route& route(const messages& sent)
+    const request_route& route(const messages& sent)
     {
         const auto analyzed = analyze(sent);
         begin_routing(session);
@@ -180,8 +180,8 @@ public:
     peer primary;
     peer standby;
     session_state session{home_, 1, client.connect(), "[local]", 0};
-    unit request;
-    unit_route chosen;
+    request_framing request;
+    request_route chosen;
     relay_state relayed{};
 
 private:

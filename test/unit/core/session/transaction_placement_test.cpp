@@ -91,12 +91,12 @@ TEST_CASE_METHOD(loop_fixture,
 TEST_CASE("With resolve_commits, COMMIT is withheld until the transaction ID and LSN have arrived")
 {
     loop_fixture fixture{"resolve_commits = on"};
-    (void)fixture.run(fixture.session.lease.take_primary_slot(false));
-    (void)fixture.run(fixture.session.lease.obtain(primary_node, false, false));
-    fixture.session.lease.main_connection()->run = std::make_unique<primary_run>();
+    (void)fixture.run(fixture.session.checkout.take_primary_slot(false));
+    (void)fixture.run(fixture.session.checkout.obtain(primary_node, false, false));
+    fixture.session.checkout.main_connection()->run = std::make_unique<primary_run>();
     fixture.play(fixture.client, query("BEGIN"));
     fixture.play(fixture.primary, completion_reply("BEGIN", 'T'));
-    fixture.session.work().commit.note_verdict({});  // a statement that may write
+    fixture.session.work().commit.note_effects({});  // a statement that may write
     (void)fixture.primary.received();
     fixture.play(fixture.client, query("COMMIT"));
     REQUIRE(fixture.primary.received() == "C P B E C H");

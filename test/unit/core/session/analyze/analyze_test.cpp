@@ -12,7 +12,7 @@ TEST_CASE_METHOD(stage_fixture, "The analysis of a Query distinguishes a read fr
     const auto analyzed = analyze(query(sql));
     CHECK(analyzed.what == analyzed_request::kind::query);
     CHECK(analyzed.sql == sql);
-    CHECK(session.work().facts->first().is_read == (sql == a_read));
+    CHECK(session.work().request.facts->first().is_read == (sql == a_read));
 }
 
 TEST_CASE("A Query that is longer than both limits is not parsed")
@@ -21,7 +21,7 @@ TEST_CASE("A Query that is longer than both limits is not parsed")
     const auto text = query("SELECT '" + std::string(30'000, 'x') + "'");
     const auto analyzed = test.analyze(messages{}.raw(text.bytes().first(25'000)));
     CHECK(analyzed.what == analyzed_request::kind::long_query);
-    CHECK_FALSE(test.session.work().facts->is_parsed);
+    CHECK_FALSE(test.session.work().request.facts->is_parsed);
 }
 
 TEST_CASE_METHOD(

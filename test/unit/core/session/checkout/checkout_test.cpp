@@ -1,4 +1,4 @@
-#include "core/session/checkout/checkout.hpp"
+#include "core/session/checkout/check_out.hpp"
 
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/idle_events.hpp"
@@ -16,7 +16,7 @@ TEST_CASE_METHOD(stage_fixture,
     auto* const link = run(core::check_out(session, request, chosen));
     REQUIRE(link);
     CHECK(link->node() == standby_node);
-    CHECK(session.lease.has_primary_slot());
+    CHECK(session.checkout.has_primary_slot());
     CHECK(check_out_at_once(session, request, chosen) == link);
 }
 
@@ -56,7 +56,7 @@ TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it
     {
         disconnect(standby);
     }
-    CHECK(result_of(checkout) == session.lease.connection_to(node));
+    CHECK(result_of(checkout) == session.checkout.connection_to(node));
     CHECK(chosen.node == node);
     CHECK(client.received().empty());
 }
@@ -97,7 +97,7 @@ TEST_CASE_METHOD(stage_fixture,
     disconnect(primary);
     REQUIRE(handle_idle_events(session));
     read(query("COMMIT"));
-    REQUIRE(must_hold(session.transaction, session.lease));
+    REQUIRE(must_hold(session.transaction, session.checkout));
     CHECK(run(hold_request(session, request)) == request_outcome::refused);
     CHECK(client.received() == "E(40001) Z(I)");
 }
@@ -110,10 +110,10 @@ TEST_CASE_METHOD(
     auto stopping = *session.cluster().view;
     stopping.nodes[primary_node].is_closed = true;
     session.cluster().publish(std::make_shared<const ha::cluster_view>(stopping), primary_node);
-    CHECK(run(session.lease.obtain(primary_node, false, false)).error.sqlstate == "57P03");
-    REQUIRE_FALSE(session.lease.connection_to(primary_node));
+    CHECK(run(session.checkout.obtain(primary_node, false, false)).error.sqlstate == "57P03");
+    REQUIRE_FALSE(session.checkout.connection_to(primary_node));
     session.cluster().links.withhold_idle(-1);
-    CHECK(run(session.lease.obtain(primary_node, false, false)).what == opening::outcome::ready);
+    CHECK(run(session.checkout.obtain(primary_node, false, false)).what == opening::outcome::ready);
 }
 
 }  // namespace pgtorii::core::stage_test

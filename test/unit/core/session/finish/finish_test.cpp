@@ -56,7 +56,7 @@ TEST_CASE_METHOD(stage_fixture, "A client whose primary is lost gets the outcome
     CHECK(run(end_request()) == request_outcome::connection_lost);
     CHECK(client.received() == expected);
     CHECK(session.client.last_sqlstate() == (expected.front() == 'E' ? expected.substr(2, 5) : ""));
-    CHECK(session.lease.links.empty());
+    CHECK(session.checkout.links.empty());
 }
 
 TEST_CASE_METHOD(stage_fixture,

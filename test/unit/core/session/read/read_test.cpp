@@ -9,22 +9,22 @@ namespace pgtorii::core::stage_test {
 TEST_CASE_METHOD(stage_fixture, "A Query is read only when all of it has arrived")
 {
     const auto whole = query(a_read);
-    CHECK(read(messages{}.raw(whole.bytes().first(8))).type == unit::kind::none);
-    CHECK(read(messages{}.raw(whole.bytes().subspan(8))).type == unit::kind::query);
+    CHECK(read(messages{}.raw(whole.bytes().first(8))).type == request_framing::kind::none);
+    CHECK(read(messages{}.raw(whole.bytes().subspan(8))).type == request_framing::kind::query);
     CHECK(request.bytes == whole.size());
 }
 
 TEST_CASE_METHOD(stage_fixture, "Only the first pipelined request is read, up to its Sync")
 {
     const auto first = parse_bind_execute(a_read).sync();
-    CHECK(read(messages{first}.query(a_write)).type == unit::kind::extended);
+    CHECK(read(messages{first}.query(a_write)).type == request_framing::kind::extended);
     CHECK(request.bytes == first.size());
     CHECK(request.has_end);
 }
 
 TEST_CASE_METHOD(stage_fixture, "A message of an unknown type is a protocol violation")
 {
-    CHECK(read(messages{}.head('?', 4)).type == unit::kind::broken);
+    CHECK(read(messages{}.head('?', 4)).type == request_framing::kind::broken);
     CHECK(client.received() == "E(08P01)");
 }
 
@@ -36,7 +36,8 @@ TEST_CASE_METHOD(
     disconnect(primary);
     REQUIRE(run(end_request()) == request_outcome::connection_lost);
     CHECK(client.received() == "E(08007)");
-    CHECK(read(parse_bind_execute(a_write).sync().query(a_read)).type == unit::kind::query);
+    CHECK(read(parse_bind_execute(a_write).sync().query(a_read)).type ==
+          request_framing::kind::query);
     CHECK(client.received() == "Z(I)");
 }
 

@@ -16,13 +16,13 @@
 
 using pgtorii::config::settings;
 using pgtorii::core::client_stream;
-using pgtorii::core::unit;
+using pgtorii::core::request_framing;
 using pgtorii::protocol::message_buffer;
 using step = client_stream::step::kind;
 
 namespace {
 
-using found_request = std::tuple<unit::kind, std::size_t, bool, bool>;
+using found_request = std::tuple<request_framing::kind, std::size_t, bool, bool>;
 
 /// Returns the requests of a stream that arrives in pieces of up to `piece_max` bytes.
 std::vector<found_request> requests_of(std::span<const std::byte> all, const settings& limits,
@@ -43,7 +43,7 @@ std::vector<found_request> requests_of(std::span<const std::byte> all, const set
         } else if (next.what == step::serve) {
             requests.emplace_back(next.found.type, next.found.bytes, next.found.is_whole,
                                   next.found.has_end);
-            if (next.found.type == unit::kind::terminate) return requests;
+            if (next.found.type == request_framing::kind::terminate) return requests;
             begin += next.found.bytes;
             is_in_request = !next.found.has_end;
         } else {
@@ -79,7 +79,7 @@ TEST_CASE("A client's stream yields the same requests however it is split")
         for (int i = 0; i < 20; ++i) add_random_request(sent, random);
         sent.terminate();
         const auto whole = requests_of(sent.bytes(), limits, random, sent.size());
-        CHECK(std::get<0>(whole.back()) == unit::kind::terminate);
+        CHECK(std::get<0>(whole.back()) == request_framing::kind::terminate);
         for (const std::size_t piece_max : {1U, 7U, 200U})
             REQUIRE(requests_of(sent.bytes(), limits, random, piece_max) == whole);
     }
@@ -133,7 +133,7 @@ TEST_CASE("After a refused part of a request, all messages up to the Sync are dr
         rest = rest.subspan(next.bytes);
     }
     CHECK(steps == "dda");
-    CHECK(stream.next(rest, limits, false).found.type == unit::kind::query);
+    CHECK(stream.next(rest, limits, false).found.type == request_framing::kind::query);
 }
 
 TEST_CASE("If a client pauses within a request, the messages received so far are served")

@@ -1,4 +1,4 @@
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/session_work.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,5 +1,5 @@
 #include "core/runtime/loop/frame_store.hpp"
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/session_work.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -13,8 +13,8 @@ using pgtorii::runtime::frame_store;
 
 TEST_CASE("An idle session's request state can be reclaimed until the session wakes up or ends")
 {
-    std::unique_ptr<unit_at_work>* place = nullptr;
-    auto owner = std::make_unique<unit_at_work>();
+    std::unique_ptr<session_work>* place = nullptr;
+    auto owner = std::make_unique<session_work>();
     auto* const work = owner.get();
     work->rest_at(place, owner);
     REQUIRE(place == &owner);

@@ -22,7 +22,7 @@ TEST_CASE_METHOD(stage_fixture, "A Query is sent to its node alone, and leaves t
         CHECK(standby.received().empty());
         CHECK_FALSE(session.work().retry_buffer.can_retry());
     }
-    CHECK_FALSE(session.work().now.is_open_ended());
+    CHECK_FALSE(session.work().progress.is_open_ended());
     CHECK(session.client.unread().empty());
 }
 
@@ -40,8 +40,8 @@ TEST_CASE_METHOD(
     const bool is_read = GENERATE(true, false);
     send(parse_bind_execute(is_read ? a_read : a_write).flush());
     CHECK((is_read ? standby : primary).received() == "P B E H");
-    CHECK(session.work().now.is_segmented() == is_read);
-    CHECK(session.work().now.is_streaming() == !is_read);
+    CHECK(session.work().progress.is_segmented() == is_read);
+    CHECK(session.work().progress.is_streaming() == !is_read);
 }
 
 TEST_CASE_METHOD(

@@ -1,4 +1,4 @@
-#include "core/session/analyze/verdicts.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 
 #include "core/catalog/catalog_service.hpp"
 #include "core/session/analyze/named_statements.hpp"
@@ -8,8 +8,8 @@
 
 namespace pgtorii::core {
 
+using routing::statement_effects;
 using routing::statement_kind;
-using routing::verdict;
 
 namespace {
 
@@ -17,13 +17,13 @@ catalog_service::asker requester_of(session_state& session)
 {
     // A search_path that user code has set is gone with the connection that had it.
     if (session.effects.may_have_unknown_state() &&
-        !has_unknown_primary_state(session.lease, session.effects)) [[unlikely]]
+        !has_unknown_primary_state(session.checkout, session.effects)) [[unlikely]]
         session.record.settings.observe_namespace({});
     return {.pool = session.client.pool,
             .settings = session.record.settings,
             .catalog = session.client.catalog(),
-            .may_connect = !session.lease.is_exclusive,
-            .begun = session.work().way.catalog_revision};
+            .may_connect = !session.checkout.is_exclusive,
+            .begun = session.work().request.catalog_revision};
 }
 
 /// Returns false if catalog lookups cannot describe the query. The lookup connection, like a
@@ -86,7 +86,7 @@ bool is_enforced_read_only(session_state& session, const routing::query_facts& t
     constexpr int first_without_reset = 16;
     if (!session.record.tracker.is_read_only() || text.is_multi()) return false;
     if (text.first().copies_table) return true;
-    const auto* const link = session.lease.main_connection();
+    const auto* const link = session.checkout.main_connection();
     return text.first().kind == statement_kind::select && link &&
            link->major_version >= first_without_reset;
 }
@@ -101,13 +101,15 @@ bool resembles_dump(session_state& session, const routing::query_facts& text)
            !session.record.tracker.traits().transaction_shareable;
 }
 
-verdict possible_effects_at_depth(session_state& session, const routing::query_facts_ptr& text,
-                                  bool is_on_primary, int depth)
+statement_effects possible_effects_at_depth(session_state& session,
+                                            const routing::query_facts_ptr& text,
+                                            bool is_on_primary, int depth)
 {
     constexpr int depth_max = 10;  // limits nested EXECUTE
     if (!text || depth > depth_max) return {};
     const bool has_names = benefits_from_catalog(session.cluster(), *text);
-    const bool requests_facts = has_names && needs_effect_analysis(session.client, session.lease);
+    const bool requests_facts =
+        has_names && needs_effect_analysis(session.client, session.checkout);
     const routing::catalog_facts* catalog = nullptr;
     const bool facts_apply =
         has_names && do_facts_apply(session.record, session.effects, *text, is_on_primary);
@@ -123,33 +125,35 @@ verdict possible_effects_at_depth(session_state& session, const routing::query_f
         own_facts = with_temporary(session.record.temporary, *catalog);
         catalog = own_facts.get();
     }
-    routing::verdict_by_name by_name;
+    routing::effects_by_name by_name;
     if (text->names_statements || text->is_multi() ||
         text->first().kind == statement_kind::cursor) {
-        by_name = [&](statement_kind naming, const std::string& name) -> verdict {
+        by_name = [&](statement_kind naming, const std::string& name) -> statement_effects {
             prepared_ptr named;
             if (naming == statement_kind::cursor) {
                 const auto* const opened = session.work().portals.find(significant_part(name));
-                if (!opened) return verdict::harmless();
+                if (!opened) return statement_effects::harmless();
                 named = opened->statement;
             } else {
                 named = statement_named(session.record, session.work(), name);
             }
-            if (!named) return {.doubt = routing::doubt::unresolved_name};
+            if (!named) return {.uncertainty = routing::uncertainty::unresolved_name};
             const auto content = named->facts ? routing::content_of(named->facts) : nullptr;
             auto run = possible_effects_at_depth(session, content, is_on_primary, depth + 1);
             // Settings assigned through EXECUTE or FETCH are not recorded.
             if (content && routing::is_set_by_select(content->first()))
-                run.state |= verdict::settings | verdict::custom_settings | verdict::namespace_;
+                run.state |= statement_effects::settings | statement_effects::custom_settings |
+                             statement_effects::namespace_;
             return run;
         };
     }
     // Only the query cache and EXPLAIN (ROUTE) use the list of tables.
     const bool is_brief = text->is_self_contained && !session.cluster().cache &&
-                          session.work().facts && session.work().facts->is_self_contained;
+                          session.work().request.facts &&
+                          session.work().request.facts->is_self_contained;
     if (is_brief && (!catalog || catalog->temporary_tables.empty()))
-        return routing::verdict_of(text->first(), catalog);
-    return routing::verdict_of(*text, catalog, by_name);
+        return routing::effects_of(text->first(), catalog);
+    return routing::effects_of(*text, catalog, by_name);
 }
 
 }  // namespace
@@ -175,16 +179,16 @@ const routing::catalog_facts* find_or_request_facts(session_state& session,
     return known;
 }
 
-bool needs_effect_analysis(const client& client, const lease& lease)
+bool needs_effect_analysis(const client& client, const checkout& checkout)
 {
     auto& catalog = client.catalog();
     if (catalog.is_relied_on()) return true;
     const bool is_trusting =
         client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
-    const bool moves = lease.shares_connections() ||
+    const bool moves = checkout.shares_connections() ||
                        (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
     const bool relies =
-        !lease.is_exclusive &&
+        !checkout.is_exclusive &&
         (client.cluster().cache || client.settings->resolve_commits || (moves && !is_trusting));
     if (relies) catalog.rely_on();
     return relies;
@@ -193,14 +197,15 @@ bool needs_effect_analysis(const client& client, const lease& lease)
 bool lacks_facts(session_state& session, const routing::query_facts_ptr& text)
 {
     // The lookup might take and reset the connection that has the value for currval().
-    const bool reads_sequences = text->first().tells_numbers && session.lease.shares_connections();
+    const bool reads_sequences =
+        text->first().tells_numbers && session.checkout.shares_connections();
     // Only a transaction whose reads are proven to be plain can move to another server.
     const bool may_move =
         session.transaction.status() == 'T' && text->first().kind == statement_kind::select &&
         session.work().reads.has_only_read() && session.cluster().view->nodes.size() > 1;
-    return (needs_effect_analysis(session.client, session.lease) || may_move) &&
+    return (needs_effect_analysis(session.client, session.checkout) || may_move) &&
            benefits_from_catalog(session.cluster(), *text) && !reads_sequences &&
-           session.transaction.status() != 'E' && !session.lease.is_exclusive &&
+           session.transaction.status() != 'E' && !session.checkout.is_exclusive &&
            do_facts_apply(session.record, session.effects, *text, true) &&
            !facts_of(session, text) && !resembles_dump(session, *text);
 }
@@ -214,19 +219,19 @@ runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_effect_analysis(
         client,
-        session.lease);  // first, since it can invalidate a lookup in progress
+        session.checkout);  // first, since it can invalidate a lookup in progress
     if (!session.cluster().catalog().ask(requester_of(session), text, client.id)) co_return false;
     if (!co_await client.wait_for_event(event_catalog, left)) co_return false;
     // A change found by the request's own lookup does not count as concurrent DDL.
-    auto& revision = session.work().way.catalog_revision;
+    auto& revision = session.work().request.catalog_revision;
     const auto begun = std::exchange(revision, client.catalog().revision());
-    if (revision != begun && (session.work().way.is_pipeline || !facts_of(session, text)))
+    if (revision != begun && (session.work().request.is_pipeline || !facts_of(session, text)))
         revision = begun;
     co_return true;
 }
 
-verdict possible_effects(session_state& session, const routing::query_facts_ptr& text,
-                         bool is_on_primary)
+statement_effects possible_effects(session_state& session, const routing::query_facts_ptr& text,
+                                   bool is_on_primary)
 {
     auto found = possible_effects_at_depth(session, text, is_on_primary, 0);
     if (text && is_enforced_read_only(session, *text)) {

@@ -35,18 +35,18 @@ namespace pgtorii::core {
 /// - A session has at most one connection to each node, and takes the slot before the connection.
 /// - A session is queued at most once, and a granted slot is never lost.
 /// - Nothing is sent on a connection while a cancel request for it is in progress.
-class lease {
+class checkout {
 public:
-    lease(client& owner, session_record& record, const transaction& current)
+    checkout(client& owner, session_record& record, const transaction& current)
         : client_(owner),
           record_(record),
           transaction_(current)
     {
     }
     /// Releases all pool slots and connections, even if the session was aborted.
-    ~lease();
-    lease(const lease&) = delete;
-    lease& operator=(const lease&) = delete;
+    ~checkout();
+    checkout(const checkout&) = delete;
+    checkout& operator=(const checkout&) = delete;
 
     /// Selects the cluster of the client. Must be called before a pool slot or a connection is
     /// taken.
@@ -56,7 +56,7 @@ public:
         cluster_ = &selected;
     }
 
-    // Pool slots: lease_pool_slot.cpp and lease_queue.cpp
+    // Pool slots: checkout_pool_slot.cpp and checkout_queue.cpp
     bool has_primary_slot() const { return has_primary_slot_; }
     bool has_slot() const
     {
@@ -122,7 +122,7 @@ public:
     /// Returns when the wait for a pool slot began, or null if the session is not waiting.
     const clock::time_point* waits_since() const { return waiting_ ? &waiting_->since : nullptr; }
 
-    // Server connections: lease.cpp
+    // Server connections: checkout.cpp
     link_list links;
     /// The client has authenticated to one server, and can use only that connection.
     bool is_exclusive = false;
@@ -209,7 +209,7 @@ public:
     /// Caches the startup parameters of a successful login for the pool's next clients.
     void cache_startup_parameters(welcome startup);
 
-    // Nodes: lease_nodes.cpp
+    // Nodes: checkout_nodes.cpp
     /// Avoids an unreachable node until the cluster's state changes.
     void avoid(int node);
     bool avoids(int node) const
@@ -252,7 +252,7 @@ public:
         return rare_ ? rare_->paused_since : clock::time_point{};
     }
 
-    // Reservation of a released connection for currval(): lease_sequences.cpp
+    // Reservation of a released connection for currval(): checkout_sequences.cpp
     bool reserves_for_currval() const { return reservation_.is_active(); }
     void note_sequence_advanced();
     void note_sequence_read() { reservation_.note_call(); }

@@ -1,6 +1,6 @@
 // Waits in the queue for a pool slot.
 
-#include "core/session/parts/lease.hpp"
+#include "core/session/parts/checkout.hpp"
 
 #include "core/base/counted.hpp"
 #include "core/session/worker/cluster_context.hpp"
@@ -58,7 +58,7 @@ void log_pinned_pool(const client& client, reached_slot_limit limit)
 
 }  // namespace
 
-void lease::send_wait_notice()
+void checkout::send_wait_notice()
 {
     rare().wait_notice_at = cluster_->loop.now();
     const auto& pool = cluster_->links;
@@ -80,7 +80,7 @@ void lease::send_wait_notice()
 
 /// Returns false if the pool slot was granted or refused at once. Either way leave_queue() must
 /// follow.
-bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
+bool checkout::join_queue(int server, bool is_unauthenticated, bool is_brief)
 {
     waiting_ = std::make_unique<waiting_session>();
     waiting_->of = client_.pool;
@@ -102,7 +102,7 @@ bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
 
 /// Ends the wait for a pool slot. One that has been granted meanwhile is kept for the next
 /// statement, or until the session goes idle.
-lease::pool_slot_outcome lease::leave_queue()
+checkout::pool_slot_outcome checkout::leave_queue()
 {
     const auto request = std::move(waiting_);
     if (cluster_->links.leave_queue(*request)) return pool_slot_outcome::missed;
@@ -115,7 +115,7 @@ lease::pool_slot_outcome lease::leave_queue()
     return pool_slot_outcome::taken;
 }
 
-void lease::count_wait()
+void checkout::count_wait()
 {
     const auto waited = cluster_->loop.now() - waiting_->since;
     client_.home.figures.slot_waits.add(waited);
@@ -124,8 +124,8 @@ void lease::count_wait()
         std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
 }
 
-task<lease::pool_slot_outcome> lease::wait_for_pool_slot(int server, bool may_notify,
-                                                         bool is_unauthenticated)
+task<checkout::pool_slot_outcome> checkout::wait_for_pool_slot(int server, bool may_notify,
+                                                               bool is_unauthenticated)
 {
     if (is_unauthenticated ? has_primary_slot_ : take_slot_now(server))
         co_return pool_slot_outcome::taken;
@@ -168,7 +168,7 @@ task<lease::pool_slot_outcome> lease::wait_for_pool_slot(int server, bool may_no
     co_return is_withdrawn() ? pool_slot_outcome::withdrawn : pool_slot_outcome::missed;
 }
 
-task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
+task<bool> checkout::try_standby_slot(int node, clock::duration max_wait)
 {
     if (take_slot_now(node)) co_return true;
     if (join_queue(node, false, true)) {

@@ -3,18 +3,18 @@
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/session_state.hpp"
 #include "routing/catalog/effect_check.hpp"
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 namespace pgtorii::core {
 
-// Determines the possible effects of a statement in a session (its verdict), and looks up the
+// Determines the possible effects of a statement in a session, and looks up the
 // catalog facts needed for that.
 
 /// Returns true if the primary may have unrecorded settings, which a read on a standby would miss.
-inline bool has_unknown_primary_state(const lease& lease, const pending_effects& effects)
+inline bool has_unknown_primary_state(const checkout& checkout, const pending_effects& effects)
 {
     if (!effects.may_have_unknown_state()) return false;
-    const auto* const primary = lease.main_connection();
+    const auto* const primary = checkout.main_connection();
     return primary && primary->residue.has(residue::unknown_state);
 }
 
@@ -39,7 +39,7 @@ bool request_catalog_check(session_state& session);
 void note_namespace(session_state& session, const routing::effect_check& check);
 /// Returns true if pooling, load balancing, the query cache or other sessions of the database need
 /// to know the effects of this session's statements. Otherwise no server is queried for them.
-bool needs_effect_analysis(const client& client, const lease& lease);
+bool needs_effect_analysis(const client& client, const checkout& checkout);
 /// Returns true if a catalog lookup could narrow down the possible effects of a query.
 bool lacks_facts(session_state& session, const routing::query_facts_ptr& text);
 /// Waits for a catalog lookup of the query's tables and functions. Returns false if no result
@@ -49,7 +49,8 @@ runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_
 
 /// Returns the possible effects of a query that is being sent, including the prepared statements
 /// that it executes. Requests missing catalog facts for the next time.
-routing::verdict possible_effects(session_state& session, const routing::query_facts_ptr& text,
-                                  bool is_on_primary = true);
+routing::statement_effects possible_effects(session_state& session,
+                                            const routing::query_facts_ptr& text,
+                                            bool is_on_primary = true);
 
 }  // namespace pgtorii::core

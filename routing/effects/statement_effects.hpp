@@ -22,7 +22,7 @@ enum class catalog_effect : std::uint8_t { none, unknown, changes };
 
 /// Why a statement's effects are unknown, from the reason least likely to hide an effect to the
 /// most likely.
-enum class doubt : std::uint8_t {
+enum class uncertainty : std::uint8_t {
     none,
     no_facts,         ///< Catalog facts are missing, or belong to another search_path or role.
     unresolved_name,  ///< A name resolves to nothing.
@@ -35,16 +35,16 @@ enum class doubt : std::uint8_t {
 };
 
 /// Returns true if no user code is known to run, although that cannot be ruled out.
-inline bool is_unlikely(doubt why)
+inline bool is_unlikely(uncertainty why)
 {
-    return why < doubt::code_of_table;
+    return why < uncertainty::code_of_table;
 }
 
 /// The possible effects of a statement. Routing, pinning, causal reads, the query cache and its
 /// invalidation all depend on them. Every part is unknown by default, and only proof narrows it:
 /// the parse tree, catalog facts or the analysis of code. Volatility and the function lists only
 /// decide where a function may run, and prove nothing here.
-struct verdict {
+struct statement_effects {
     /// Session state, as bits.
     enum state_part : std::uint16_t {
         recorded_settings = 1U << 0U,  ///< SET and similar commands, which can be replayed.
@@ -69,7 +69,7 @@ struct verdict {
     extent writes = extent::database;
     std::uint16_t state = anything;  ///< Bits of state_part.
     catalog_effect catalog = catalog_effect::unknown;
-    routing::doubt doubt = routing::doubt::hidden_text;
+    routing::uncertainty uncertainty = routing::uncertainty::hidden_text;
     /// The statement may write, lock rows or notify, so later reads of its session must not see
     /// older data.
     bool touches_data = true;
@@ -95,13 +95,13 @@ struct verdict {
     std::vector<std::string> temporary{};  ///< The temporary relations that it creates.
 
     /// Returns the value for a statement without effects.
-    static verdict harmless()
+    static statement_effects harmless()
     {
         return {.reads = extent::nothing,
                 .writes = extent::nothing,
                 .state = 0,
                 .catalog = catalog_effect::none,
-                .doubt = routing::doubt::none,
+                .uncertainty = routing::uncertainty::none,
                 .touches_data = false,
                 .only_reads = true};
     }
@@ -109,24 +109,25 @@ struct verdict {
     /// Returns true if the statement may leave any of these kinds of session state.
     bool leaves(unsigned parts) const { return (state & parts) != 0; }
     /// Adds the effects of another statement.
-    void add(const verdict& more);
+    void add(const statement_effects& more);
 };
 
 /// Returns the effects of one statement, without the table lists or the prepared statements that it
 /// executes. `catalog` describes its names as they resolve when it runs, or is null if unknown.
-verdict verdict_of(const statement_facts& statement, const catalog_facts* catalog);
+statement_effects effects_of(const statement_facts& statement, const catalog_facts* catalog);
 
 /// Returns the effects of the prepared statement or the cursor that a statement names.
-using verdict_by_name = std::function<verdict(statement_kind naming, const std::string& name)>;
+using effects_by_name =
+    std::function<statement_effects(statement_kind naming, const std::string& name)>;
 
 /// Returns the effects of a whole query. Without `by_name`, the effects of EXECUTE are unknown.
-verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
-                   const verdict_by_name& by_name = {});
+statement_effects effects_of(const query_facts& text, const catalog_facts* catalog,
+                             const effects_by_name& by_name = {});
 
 /// Returns true if catalog facts could narrow the possible effects of a query.
 bool needs_catalog(const query_facts& text);
 
 /// Returns the lines of EXPLAIN (ROUTE) for reads, writes, session state and the catalog.
-std::vector<std::string> lines_of(const verdict& found);
+std::vector<std::string> lines_of(const statement_effects& found);
 
 }  // namespace pgtorii::routing

@@ -1,4 +1,4 @@
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include "routing/sql/builtin_names.hpp"
 
@@ -52,27 +52,27 @@ bool has_any(const std::vector<std::string>& names, std::initializer_list<std::s
 unsigned state_of_functions(const statement_facts& facts)
 {
     unsigned state = 0;
-    if (facts.takes_advisory_lock) state |= verdict::advisory_locks;
-    if (facts.takes_numbers) state |= verdict::sequence_values;
-    if (facts.tells_numbers) state |= verdict::reads_sequences;
+    if (facts.takes_advisory_lock) state |= statement_effects::advisory_locks;
+    if (facts.takes_numbers) state |= statement_effects::sequence_values;
+    if (facts.tells_numbers) state |= statement_effects::reads_sequences;
     if (facts.calls_set_config) {
-        state |= verdict::settings;
+        state |= statement_effects::settings;
         for (const auto& name : facts.told_settings) {
-            if (name.empty() || is_namespace_setting(name)) state |= verdict::namespace_;
-            if (name == "seed") state |= verdict::random_seed;
+            if (name.empty() || is_namespace_setting(name)) state |= statement_effects::namespace_;
+            if (name == "seed") state |= statement_effects::random_seed;
         }
     }
     if ((facts.is_read && facts.kind == statement_kind::select) || is_set_by_select(facts))
         return state;
-    if (has_any(facts.functions, {"setseed"})) state |= verdict::random_seed;
+    if (has_any(facts.functions, {"setseed"})) state |= statement_effects::random_seed;
     if (has_any(facts.functions, {"dblink_connect", "dblink_connect_u"}))
-        state |= verdict::connections;
+        state |= statement_effects::connections;
     if (has_any(facts.functions,
                 {"pg_backup_start", "pg_start_backup", "pg_create_physical_replication_slot",
                  "pg_create_logical_replication_slot", "pg_copy_physical_replication_slot",
                  "pg_copy_logical_replication_slot", "pg_replication_origin_session_setup",
                  "pg_replication_origin_xact_setup", "pg_replication_origin_session_reset"})) {
-        state |= verdict::process_state;
+        state |= statement_effects::process_state;
     }
     return state;
 }
@@ -81,17 +81,19 @@ unsigned state_of_functions(const statement_facts& facts)
 std::uint16_t state_of_text(const statement_facts& facts)
 {
     unsigned state = facts.functions.empty() ? 0 : state_of_functions(facts);
-    if (facts.change != setting_change::none) state |= verdict::recorded_settings;
-    if (facts.change == setting_change::set && facts.name == "seed") state |= verdict::random_seed;
+    if (facts.change != setting_change::none) state |= statement_effects::recorded_settings;
+    if (facts.change == setting_change::set && facts.name == "seed")
+        state |= statement_effects::random_seed;
     // A text that could not be parsed is probably invalid, so its settings count once it has run.
     if (facts.keeps_custom_setting && facts.kind != statement_kind::unparsed)
-        state |= verdict::custom_settings;
-    if (facts.creates_temp) state |= verdict::temporary_tables;
-    if (facts.holds_cursor) state |= verdict::held_cursors;
-    if (facts.kind == statement_kind::listen) state |= verdict::listening;
-    if (facts.kind == statement_kind::load) state |= verdict::library;
+        state |= statement_effects::custom_settings;
+    if (facts.creates_temp) state |= statement_effects::temporary_tables;
+    if (facts.holds_cursor) state |= statement_effects::held_cursors;
+    if (facts.kind == statement_kind::listen) state |= statement_effects::listening;
+    if (facts.kind == statement_kind::load) state |= statement_effects::library;
     // UPDATE pg_settings is SET.
-    if (has_any(facts.targets, {"pg_settings"})) state |= verdict::settings | verdict::namespace_;
+    if (has_any(facts.targets, {"pg_settings"}))
+        state |= statement_effects::settings | statement_effects::namespace_;
     return static_cast<std::uint16_t>(state);
 }
 
@@ -101,29 +103,31 @@ extent extent_of_writes(const catalog_facts& catalog)
 }
 
 /// Returns the effects of the user code that the statement runs according to the catalog.
-verdict verdict_of_code(const statement_facts& facts, const catalog_facts& catalog)
+statement_effects effects_of_code(const statement_facts& facts, const catalog_facts& catalog)
 {
-    verdict found{.doubt = catalog.leaves_state ? doubt::function : doubt::code_of_table,
-                  .runs_code = true};
-    if (catalog.sets_state) found.state |= verdict::set_by_code;
-    if (catalog.computes_setting_name) found.doubt = doubt::unseen_function;
+    statement_effects found{.uncertainty = catalog.leaves_state ? uncertainty::function
+                                                                : uncertainty::code_of_table,
+                            .runs_code = true};
+    if (catalog.sets_state) found.state |= statement_effects::set_by_code;
+    if (catalog.computes_setting_name) found.uncertainty = uncertainty::unseen_function;
     found.computes_local_name = catalog.computes_local_name;
-    if (catalog.code_reads_numbers) found.state |= verdict::reads_sequences;
+    if (catalog.code_reads_numbers) found.state |= statement_effects::reads_sequences;
     // The analysis of the code is invalid if this statement changes search_path or the role,
     // because its names were resolved before.
-    const bool changes_name_resolution = (state_of_text(facts) & verdict::namespace_) != 0;
+    const bool changes_name_resolution =
+        (state_of_text(facts) & statement_effects::namespace_) != 0;
     // Leave the effects unknown in these cases. A SELECT set_config() that runs user code may have
     // called a user's function of that name.
     if (!catalog.code_is_analyzed || changes_name_resolution || is_set_by_select(facts))
         return found;
     found.catalog = catalog_effect::none;
     if (catalog.code_is_clean) {
-        found.doubt = doubt::none;
-        found.state &= verdict::reads_sequences;
+        found.uncertainty = uncertainty::none;
+        found.state &= statement_effects::reads_sequences;
     }
-    if (catalog.code_takes_numbers) found.state |= verdict::sequence_values;
+    if (catalog.code_takes_numbers) found.state |= statement_effects::sequence_values;
     if (catalog.code_creates_table) {
-        found.state |= verdict::temporary_tables;
+        found.state |= statement_effects::temporary_tables;
         found.creates_temporary_code = !catalog.temporary_tables_are_plain;
     }
     // The code of a cursor runs at FETCH, when its names may resolve to something else.
@@ -146,13 +150,14 @@ bool only_reads(const statement_facts& facts, const catalog_facts* catalog)
                              !facts.has_modifying_with && !facts.calls_writing_function);
 }
 
-verdict verdict_of_query(const statement_facts& facts, const catalog_facts* catalog)
+statement_effects effects_of_query(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.runs_texts) return {};
     if (!catalog && may_name_user_objects(facts)) {
-        return {.doubt = facts.calls_unknown_function ? doubt::unseen_function : doubt::no_facts};
+        return {.uncertainty = facts.calls_unknown_function ? uncertainty::unseen_function
+                                                            : uncertainty::no_facts};
     }
-    auto found = verdict::harmless();
+    auto found = statement_effects::harmless();
     found.touches_data = !facts.is_read && !is_set_by_select(facts);
     found.only_reads = only_reads(facts, catalog);
     if (!catalog) {
@@ -173,18 +178,18 @@ verdict verdict_of_query(const statement_facts& facts, const catalog_facts* cata
     found.folds_settings = catalog->folds_settings;
     if (writes) found.writes = extent_of_writes(*catalog);
     const bool may_write = writes || facts.utility != utility_kind::none;
-    if (may_write && catalog->numbers_rows) found.state |= verdict::sequence_values;
+    if (may_write && catalog->numbers_rows) found.state |= statement_effects::sequence_values;
     if (catalog->leaves_state || catalog->reading_runs_code ||
         (may_write && catalog->writing_runs_code)) {
-        found.add(verdict_of_code(facts, *catalog));
+        found.add(effects_of_code(facts, *catalog));
     }
-    if (catalog->has_unresolved_name) found.add({.doubt = doubt::unresolved_name});
+    if (catalog->has_unresolved_name) found.add({.uncertainty = uncertainty::unresolved_name});
     return found;
 }
 
 /// Adds a catalog change. DDL on single objects need not invalidate cached results, because their
 /// cache keys include the versions of their objects.
-void add_ddl(const statement_facts& facts, verdict& found)
+void add_ddl(const statement_facts& facts, statement_effects& found)
 {
     auto scope = facts.scope;
     if (found.catalog == catalog_effect::unknown) scope = std::max(scope, ddl_scope::database);
@@ -196,16 +201,17 @@ void add_ddl(const statement_facts& facts, verdict& found)
         found.writes = scope == ddl_scope::cluster ? extent::cluster : extent::database;
 }
 
-verdict verdict_of_unknown_utility(const statement_facts& facts)
+statement_effects effects_of_unknown_utility(const statement_facts& facts)
 {
-    verdict found{.doubt =
-                      facts.calls_unknown_function ? doubt::unseen_function : doubt::event_trigger};
+    statement_effects found{.uncertainty = facts.calls_unknown_function
+                                               ? uncertainty::unseen_function
+                                               : uncertainty::event_trigger};
     // DDL that names temporary tables has no unknown session effects. That excludes DROP, which may
     // also name permanent objects, and queries, which may run anything.
     if (facts.creates_temp && !facts.relations.empty() &&
         facts.utility != utility_kind::runs_query && facts.utility != utility_kind::truncate &&
         !facts.calls_unknown_function)
-        found = {.state = 0, .catalog = catalog_effect::none, .doubt = doubt::none};
+        found = {.state = 0, .catalog = catalog_effect::none, .uncertainty = uncertainty::none};
     if (facts.scope == ddl_scope::cluster && !facts.creates_temp) found.writes = extent::cluster;
     found.creates_temporary_code = facts.creates_temp;
     if (facts.creates_temp && !facts.created.empty())
@@ -214,18 +220,18 @@ verdict verdict_of_unknown_utility(const statement_facts& facts)
     return found;
 }
 
-verdict verdict_of_utility(const statement_facts& facts, const catalog_facts* catalog)
+statement_effects effects_of_utility(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (!catalog || facts.utility == utility_kind::unknown)
-        return verdict_of_unknown_utility(facts);
+        return effects_of_unknown_utility(facts);
     const bool is_temporary = facts.concerns_only_named && catalog->names_no_permanent_relation;
     const bool is_plain = !facts.created.empty() && facts.utility != utility_kind::defines &&
                           catalog->temporary_tables_are_plain && facts.executed.empty() &&
                           !catalog->has_unresolved_name && !facts.tells_numbers &&
                           !facts.calls_set_config && !facts.takes_advisory_lock;
     if (facts.creates_temp && !is_temporary && !is_plain && facts.utility != utility_kind::truncate)
-        return verdict_of_unknown_utility(facts);
-    auto found = verdict_of_query(facts, catalog);
+        return effects_of_unknown_utility(facts);
+    auto found = effects_of_query(facts, catalog);
     // Treat DDL on temporary tables as a write: it too relies on what its names resolve to until
     // its transaction ends.
     if (is_temporary)
@@ -242,9 +248,9 @@ verdict verdict_of_utility(const statement_facts& facts, const catalog_facts* ca
 
 /// VACUUM, ANALYZE and the like leave no session state: PostgreSQL restores the settings after
 /// running the expressions of indexes and statistics. REINDEX may fire an event trigger, though.
-verdict verdict_of_maintenance(const statement_facts& facts, const catalog_facts* catalog)
+statement_effects effects_of_maintenance(const statement_facts& facts, const catalog_facts* catalog)
 {
-    verdict found{.state = 0, .doubt = doubt::none};
+    statement_effects found{.state = 0, .uncertainty = uncertainty::none};
     const bool has_no_writing_code =
         catalog && !catalog->has_unresolved_name && !catalog->reads_foreign_table &&
         (!runs_code(*catalog) || (catalog->code_is_clean && catalog->code_is_read_only));
@@ -252,30 +258,30 @@ verdict verdict_of_maintenance(const statement_facts& facts, const catalog_facts
         found.writes = extent::nothing;
         found.catalog = catalog_effect::none;
     } else if (facts.is_reindex) {
-        found = {.doubt = doubt::event_trigger};
+        found = {.uncertainty = uncertainty::event_trigger};
     }
     return found;
 }
 
-verdict verdict_by_kind(const statement_facts& facts, const catalog_facts* catalog)
+statement_effects effects_by_kind(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.effects_unknown) return {};
-    if (facts.utility != utility_kind::none) return verdict_of_utility(facts, catalog);
-    if (evaluates(facts.kind)) return verdict_of_query(facts, catalog);
-    auto found = verdict::harmless();
+    if (facts.utility != utility_kind::none) return effects_of_utility(facts, catalog);
+    if (evaluates(facts.kind)) return effects_of_query(facts, catalog);
+    auto found = statement_effects::harmless();
     switch (facts.kind) {
-    case statement_kind::unparsed: return {.doubt = doubt::unparsed};
+    case statement_kind::unparsed: return {.uncertainty = uncertainty::unparsed};
     case statement_kind::ddl:
-    case statement_kind::other: return verdict_of_unknown_utility(facts);
-    case statement_kind::maintenance: return verdict_of_maintenance(facts, catalog);
+    case statement_kind::other: return effects_of_unknown_utility(facts);
+    case statement_kind::maintenance: return effects_of_maintenance(facts, catalog);
     // The statements of the prepared transaction have run earlier, so they leave no state here.
-    case statement_kind::commit_prepared: return {.state = 0, .doubt = doubt::none};
+    case statement_kind::commit_prepared: return {.state = 0, .uncertainty = uncertainty::none};
     // The statement that opened the cursor has accounted for the code in its query.
     case statement_kind::cursor:
         return {.writes = extent::nothing,
                 .state = 0,
                 .catalog = catalog_effect::none,
-                .doubt = doubt::none};
+                .uncertainty = uncertainty::none};
     case statement_kind::prepare_transaction:
     case statement_kind::notify:
     case statement_kind::load: found.touches_data = true; [[fallthrough]];
@@ -288,7 +294,7 @@ verdict verdict_by_kind(const statement_facts& facts, const catalog_facts* catal
 }
 
 /// Returns true if names after this statement may resolve differently than in the catalog lookup.
-bool changes_name_resolution(const statement_facts& facts, const verdict& found)
+bool changes_name_resolution(const statement_facts& facts, const statement_effects& found)
 {
     const bool sets =
         facts.change != setting_change::none &&
@@ -301,7 +307,7 @@ bool changes_name_resolution(const statement_facts& facts, const verdict& found)
                       facts.kind == statement_kind::prepare_transaction ||
                       facts.kind == statement_kind::rollback_to_savepoint;
     return sets || ends || found.catalog != catalog_effect::none || found.creates_temporary_code ||
-           found.leaves(verdict::namespace_ | verdict::anything);
+           found.leaves(statement_effects::namespace_ | statement_effects::anything);
 }
 
 bool executes(const statement_facts& facts)
@@ -311,19 +317,20 @@ bool executes(const statement_facts& facts)
 
 /// Adjusts a prepared statement's effects for EXECUTE: pgtorii does not record the settings that it
 /// changes, and so cannot replay them.
-verdict as_executed(verdict prepared)
+statement_effects as_executed(statement_effects prepared)
 {
-    if (prepared.leaves(verdict::recorded_settings))
-        prepared.state |= verdict::settings | verdict::namespace_;
+    if (prepared.leaves(statement_effects::recorded_settings))
+        prepared.state |= statement_effects::settings | statement_effects::namespace_;
     return prepared;
 }
 
 /// Returns the effects of the prepared statements or the cursor that a statement refers to.
-verdict verdict_of_named(const statement_facts& facts, const verdict_by_name& by_name)
+statement_effects effects_of_named(const statement_facts& facts, const effects_by_name& by_name)
 {
-    auto found = verdict::harmless();
+    auto found = statement_effects::harmless();
     const auto execute = [&](const std::string& name) {
-        found.add(by_name ? as_executed(by_name(statement_kind::execute, name)) : verdict{});
+        found.add(by_name ? as_executed(by_name(statement_kind::execute, name))
+                          : statement_effects{});
     };
     if (facts.kind == statement_kind::execute) execute(facts.name);
     for (const auto& name : facts.executed) execute(name);
@@ -346,35 +353,39 @@ std::string description_of(extent which, const std::vector<std::string>& tables)
     return description;
 }
 
-std::string_view description_of(doubt why)
+std::string_view description_of(uncertainty why)
 {
     switch (why) {
-    case doubt::no_facts:
+    case uncertainty::no_facts:
         return "the names in the statement have not been looked up in the catalog";
-    case doubt::unresolved_name: return "a name was not found in the catalog";
-    case doubt::event_trigger: return "the statement may fire triggers";
-    case doubt::code_of_table: return "a table or view runs code that may have any effect";
-    case doubt::unseen_function:
-    case doubt::function: return "a function may have any effect";
-    case doubt::unparsed: return "the text could not be parsed";
+    case uncertainty::unresolved_name: return "a name was not found in the catalog";
+    case uncertainty::event_trigger: return "the statement may fire triggers";
+    case uncertainty::code_of_table: return "a table or view runs code that may have any effect";
+    case uncertainty::unseen_function:
+    case uncertainty::function: return "a function may have any effect";
+    case uncertainty::unparsed: return "the text could not be parsed";
     default: return "the statement runs code that cannot be analyzed";
     }
 }
 
-std::string describe_state(const verdict& found)
+std::string describe_state(const statement_effects& found)
 {
-    if (found.leaves(verdict::anything))
-        return "unknown: " + std::string{description_of(found.doubt)};
+    if (found.leaves(statement_effects::anything))
+        return "unknown: " + std::string{description_of(found.uncertainty)};
     constexpr std::pair<unsigned, std::string_view> parts[] = {
-        {verdict::recorded_settings | verdict::settings | verdict::custom_settings, "settings"},
-        {verdict::temporary_tables, "temporary tables"},
-        {verdict::listening, "LISTEN"},
-        {verdict::advisory_locks, "advisory locks"},
-        {verdict::held_cursors, "a cursor WITH HOLD"},
-        {verdict::sequence_values | verdict::reads_sequences, "sequence values"},
-        {verdict::random_seed, "the seed of random()"},
-        {verdict::process_state | verdict::library, "state of the server process"},
-        {verdict::connections, "dblink connections"}};
+        {statement_effects::recorded_settings | statement_effects::settings |
+             statement_effects::custom_settings,
+         "settings"},
+        {statement_effects::temporary_tables, "temporary tables"},
+        {statement_effects::listening, "LISTEN"},
+        {statement_effects::advisory_locks, "advisory locks"},
+        {statement_effects::held_cursors, "a cursor WITH HOLD"},
+        {statement_effects::sequence_values | statement_effects::reads_sequences,
+         "sequence values"},
+        {statement_effects::random_seed, "the seed of random()"},
+        {statement_effects::process_state | statement_effects::library,
+         "state of the server process"},
+        {statement_effects::connections, "dblink connections"}};
     std::string description;
     for (const auto& [bits, name] : parts) {
         if (found.leaves(bits)) description.append(description.empty() ? "" : ", ").append(name);
@@ -384,7 +395,7 @@ std::string describe_state(const verdict& found)
 
 }  // namespace
 
-void verdict::add(const verdict& more)
+void statement_effects::add(const statement_effects& more)
 {
     reads = std::max(reads, more.reads);
     writes = std::max(writes, more.writes);
@@ -402,7 +413,7 @@ void verdict::add(const verdict& more)
     folds_settings |= more.folds_settings;
     computes_local_name |= more.computes_local_name;
     creates_temporary_code |= more.creates_temporary_code;
-    doubt = std::max(doubt, more.doubt);
+    uncertainty = std::max(uncertainty, more.uncertainty);
     touches_data |= more.touches_data;
     runs_code |= more.runs_code;
     has_replaceable_code |= more.has_replaceable_code;
@@ -414,25 +425,25 @@ void verdict::add(const verdict& more)
     temporary.insert(temporary.end(), more.temporary.begin(), more.temporary.end());
 }
 
-verdict verdict_of(const statement_facts& statement, const catalog_facts* catalog)
+statement_effects effects_of(const statement_facts& statement, const catalog_facts* catalog)
 {
-    auto found = verdict_by_kind(statement, catalog);
+    auto found = effects_by_kind(statement, catalog);
     found.state |= state_of_text(statement);
     found.has_replaceable_code = catalog && catalog->has_replaceable_code;
     if (statement.utility != utility_kind::none || !statement.has_into) return found;
     // A table is created by an INTO clause nested in EXPLAIN ANALYZE or UNION, so this is DDL.
     found.creates_temporary_code |= statement.creates_temp;
     if (statement.changes_schema) {
-        found.add({.doubt = doubt::event_trigger});
+        found.add({.uncertainty = uncertainty::event_trigger});
         add_ddl(statement, found);
     }
     return found;
 }
 
-verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
-                   const verdict_by_name& by_name)
+statement_effects effects_of(const query_facts& text, const catalog_facts* catalog,
+                             const effects_by_name& by_name)
 {
-    auto all = verdict::harmless();
+    auto all = statement_effects::harmless();
     if (catalog) {
         all.tables = catalog->tables;
         all.written = catalog->written_tables;
@@ -448,10 +459,10 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
         // relations adds none, so it needs no new catalog lookup.
         static const catalog_facts no_event_trigger;
         if (!known && catalog && each.utility == utility_kind::defines && !has_executed &&
-            !all.leaves(~unsigned{verdict::sequence_values}) && all.ddl == ddl_scope::relations &&
-            is_plain(*catalog) && !runs_code(*catalog))
+            !all.leaves(~unsigned{statement_effects::sequence_values}) &&
+            all.ddl == ddl_scope::relations && is_plain(*catalog) && !runs_code(*catalog))
             known = &no_event_trigger;
-        const auto found = verdict_of(each, known);
+        const auto found = effects_of(each, known);
         const bool renames =
             each.kind == statement_kind::prepare || each.kind == statement_kind::deallocate;
         if (renames || changes_name_resolution(each, found))
@@ -463,11 +474,11 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
     for (std::size_t i = 0; i < text.statements.size(); ++i) {
         const auto& each = text.statements[i];
         if (each.kind == statement_kind::prepare && each.inner && has_executed)
-            all.add(as_executed(verdict_of(each.inner->first(), nullptr)));
+            all.add(as_executed(effects_of(each.inner->first(), nullptr)));
         if (!executes(each) && each.kind != statement_kind::cursor) continue;
-        const auto found = verdict_of_named(each, by_name);
+        const auto found = effects_of_named(each, by_name);
         all.add(found);
-        if (i >= resolved_count && executes(each)) all.add({.doubt = doubt::no_facts});
+        if (i >= resolved_count && executes(each)) all.add({.uncertainty = uncertainty::no_facts});
         if (changes_name_resolution(each, found)) resolved_count = std::min(resolved_count, i + 1);
     }
     return all;
@@ -482,7 +493,7 @@ bool needs_catalog(const query_facts& text)
     });
 }
 
-std::vector<std::string> lines_of(const verdict& found)
+std::vector<std::string> lines_of(const statement_effects& found)
 {
     constexpr std::array<std::string_view, 3> effects{"unchanged", "unknown", "changed"};
     return {"Reads: " + description_of(found.reads, found.tables),

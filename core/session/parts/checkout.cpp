@@ -1,4 +1,4 @@
-#include "core/session/parts/lease.hpp"
+#include "core/session/parts/checkout.hpp"
 
 #include "core/links/link_opener.hpp"
 #include "core/session/worker/cluster_context.hpp"
@@ -25,14 +25,14 @@ const ha::node_view* node_of(const ha::cluster_view& view, int id)
 
 }  // namespace
 
-lease::~lease()
+checkout::~checkout()
 {
     if (waiting_) leave_queue();
     close();
     release_pool_slots();
 }
 
-void lease::drop(server_link& link)
+void checkout::drop(server_link& link)
 {
     // Keep the pool slot, so that the session need not queue again to replace the connection.
     if (link.slot && unused_slot_node_ < 0 && shares_connections()) {
@@ -42,20 +42,20 @@ void lease::drop(server_link& link)
     std::erase_if(links, [&link](const auto& each) { return each.get() == &link; });
 }
 
-void lease::close()
+void checkout::close()
 {
     if (rare_) rare_->cancels.clear();
     links.clear();
 }
 
-bool lease::has_dead_connection() const
+bool checkout::has_dead_connection() const
 {
     return std::ranges::any_of(links, [this](const auto& link) { return is_dead(*link); });
 }
 
 /// Returns true if the supposed primary is unexpectedly in recovery. After a crash it may accept
 /// read-only connections before its recovery has ended.
-bool lease::is_main_in_recovery(const server_link& link) const
+bool checkout::is_main_in_recovery(const server_link& link) const
 {
     const auto node = static_cast<std::size_t>(link.node());
     const auto& nodes = cluster_->view->nodes;
@@ -69,14 +69,14 @@ bool lease::is_main_in_recovery(const server_link& link) const
            (link.began_in_recovery || std::ranges::any_of(link.parameters, is_standby));
 }
 
-void lease::note_role(int node, std::string_view parameter, std::string_view value) const
+void checkout::note_role(int node, std::string_view parameter, std::string_view value) const
 {
     if (parameter != "in_hot_standby" || value != "off") return;
     const auto* const server = node_of(*cluster_->view, node);
     if (server && server->pg_role == ha::node_role::standby) cluster_->request_health_check(node);
 }
 
-void lease::log_foreign_settings() const
+void checkout::log_foreign_settings() const
 {
     constexpr auto interval = std::chrono::minutes{1};
     auto& due = client_.pool->next_names_report;
@@ -94,7 +94,7 @@ void lease::log_foreign_settings() const
              "If the application accepts an empty string, enable allow_empty_custom_settings."});
 }
 
-task<std::unique_ptr<server_link>> lease::make_connection(int node)
+task<std::unique_ptr<server_link>> checkout::make_connection(int node)
 {
     const auto limit = client_.settings->query_wait_timeout;
     const auto until = limit.count() > 0 ? cluster_->loop.now() + limit : clock::time_point::max();
@@ -112,7 +112,7 @@ task<std::unique_ptr<server_link>> lease::make_connection(int node)
 }
 
 /// Moves the session to a pool of its family that has other defaults.
-void lease::join_pool(std::shared_ptr<pool> other)
+void checkout::join_pool(std::shared_ptr<pool> other)
 {
     const std::string application_name{client_.application_name()};
     client_.join(std::move(other), std::string{client_.startup_application_name()});
@@ -124,7 +124,7 @@ void lease::join_pool(std::shared_ptr<pool> other)
         cluster_->watch_role(client_.pool, {role, joined.database}, joined.role_oid);
 }
 
-task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_settings)
+task<opening> checkout::obtain(int node, bool must_be_unused, bool ignores_custom_settings)
 {
     always_assert(!connection_to(node));
     opening outcome;
@@ -194,7 +194,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
     co_return outcome;
 }
 
-task<> lease::connect_during_login(bool needs_proof)
+task<> checkout::connect_during_login(bool needs_proof)
 {
     auto& pool = cluster_->links;
     const int node = cluster_->view->primary;
@@ -218,7 +218,7 @@ task<> lease::connect_during_login(bool needs_proof)
 
 /// Returns true, and sets `outcome`, if the client no longer waits for this connection or the
 /// server is down. A hung server sends nothing, so the health check's result decides.
-bool lease::must_abandon(const server_link& link, opening& outcome) const
+bool checkout::must_abandon(const server_link& link, opening& outcome) const
 {
     if (client_.is_over() || client_.is_timed_out()) {
         outcome.what = opening::outcome::abandoned;
@@ -230,7 +230,7 @@ bool lease::must_abandon(const server_link& link, opening& outcome) const
     return true;
 }
 
-task<opening> lease::open(server_link& link, const challenge_relay& relay)
+task<opening> checkout::open(server_link& link, const challenge_relay& relay)
 {
     const auto* const node = node_of(*cluster_->view, link.node());
     if (!node || node->addresses.empty()) {
@@ -263,9 +263,9 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
 
 /// `limit` is the connect timeout, or zero for none. `login_timeout`, unless null, is started once
 /// the socket is connected.
-task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay& relay,
-                                        std::chrono::milliseconds limit,
-                                        scoped_timeout* login_timeout)
+task<opening> checkout::connect_and_log_in(server_link& link, const challenge_relay& relay,
+                                           std::chrono::milliseconds limit,
+                                           scoped_timeout* login_timeout)
 {
     const auto& pool = *client_.pool;
     const auto name = client_.startup_application_name();
@@ -308,7 +308,7 @@ task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay
 /// Presents a standby's parameters as the primary's, because the client's writes go to the primary
 /// even if a standby has authenticated it. Drivers recognize a primary by these parameters
 /// (target_session_attrs, targetServerType).
-welcome lease::startup_parameters_of(const server_link& link) const
+welcome checkout::startup_parameters_of(const server_link& link) const
 {
     welcome startup{link.parameters, cluster_->loop.now()};
     const auto& view = *cluster_->view;
@@ -329,7 +329,7 @@ welcome lease::startup_parameters_of(const server_link& link) const
     return startup;
 }
 
-void lease::cache_startup_parameters(welcome startup)
+void checkout::cache_startup_parameters(welcome startup)
 {
     protocol::message_buffer messages;
     for (const auto& [name, value] : startup.parameters) {
@@ -343,12 +343,12 @@ void lease::cache_startup_parameters(welcome startup)
     cluster_->links.set_welcome(*client_.pool, std::make_shared<welcome>(std::move(startup)));
 }
 
-void lease::cancel(server_link& link)
+void checkout::cancel(server_link& link)
 {
     if (link.backend_pid != 0 && !link.ledger.is_idle()) cancel_now(link);
 }
 
-void lease::cancel_now(server_link& link)
+void checkout::cancel_now(server_link& link)
 {
     remove_finished_cancels();
     client_.home.replies.cancel_request(link.backend_pid, link.cancel_secret);
@@ -369,7 +369,7 @@ void lease::cancel_now(server_link& link)
     cancels.front()->start();
 }
 
-void lease::remove_finished_cancels()
+void checkout::remove_finished_cancels()
 {
     if (rare_) rare_->cancels.remove_if([](const auto& each) { return each->is_done(); });
 }

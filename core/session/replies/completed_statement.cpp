@@ -1,4 +1,4 @@
-#include "core/session/replies/statement_effects.hpp"
+#include "core/session/replies/completed_statement.hpp"
 
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
@@ -18,14 +18,14 @@ using routing::statement_kind;
 namespace {
 
 /// Handles a completed FETCH, MOVE or CLOSE. An empty name means all cursors.
-void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std::string_view name,
-                 std::string_view tag)
+void note_cursor(session_home& home, const checkout& checkout, session_work& work,
+                 std::string_view name, std::string_view tag)
 {
     if (!tag.starts_with("CLOSE")) return;
     work.portals.close_cursor(significant_part(name));
     if (!name.empty()) return;
     // Close the portals on standbys too, so that their names can be reused.
-    for (const auto& link : lease.links) {
+    for (const auto& link : checkout.links) {
         if (link->residue.has(residue::read_transaction) && link->ledger.is_idle())
             send_internal_query(home, *link, "CLOSE ALL");
     }
@@ -38,7 +38,7 @@ void note_setting(session_state& session, routing::setting_change change, std::s
     if (change == setting_change::set && is_identity_setting(name))
         session.effects.note_unconfirmed_names();  // to look up the role's OID later
     auto& work = session.work();
-    auto& progress = work.now;
+    auto& progress = work.progress;
     progress.settings_changed = true;
     work.reads.note_setting(name);
     const bool is_name = name == "application_name";
@@ -87,23 +87,23 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
             record.settings.rolled_back();
         } else {
             record.settings.committed();
-            work.now.settings_changed = true;
+            work.progress.settings_changed = true;
         }
-        work.now.has_ended_transaction = true;
+        work.progress.has_ended_transaction = true;
         work.portals.forget_elsewhere(link.node());
         break;
     case statement_kind::rollback:
         if (const auto lost = session.transaction.take_end())
             (void)take_loss_error(session.client, *lost);
         record.settings.rolled_back();
-        work.now.has_ended_transaction = true;
+        work.progress.has_ended_transaction = true;
         work.portals.forget_elsewhere(link.node());
         break;
     // The rollback may have closed portals on this server, so treat them as unknown. A standby
     // closes its own when it replays the command.
     case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
     case statement_kind::cursor:
-        note_cursor(session.home(), session.lease, work, facts.name, tag);
+        note_cursor(session.home(), session.checkout, work, facts.name, tag);
         break;
     case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
     case statement_kind::load: makes_state = true; break;
@@ -121,7 +121,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
             session.effects.catalog.note_new_defaults();
         break;
     case statement_kind::deallocate:
-        forget_statements(record, session.lease, work, link, facts.name);
+        forget_statements(record, session.checkout, work, link, facts.name);
         break;
     case statement_kind::discard:
         if (facts.name != "plans") break;
@@ -131,11 +131,11 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     default: break;
     }
     if (facts.change == routing::setting_change::discard_all) {
-        forget_statements(record, session.lease, work, link, {});
-        session.lease.forget_sequence_values();
+        forget_statements(record, session.checkout, work, link, {});
+        session.checkout.forget_sequence_values();
         session.pinning.doubt_state();
         // A later statement of the same request may have pinned the session again.
-        if (!work.now.pins) session.pinning.unpin();
+        if (!work.progress.pins) session.pinning.unpin();
         if (record.tracker.unit_is_single()) {
             link.residue.remove(residue::unknown_state);
             session.effects.note_discard_all();
@@ -164,14 +164,14 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
         !record.settings.keep_savepoint_command(text))
         record.tracker.keep_transaction();
     // A custom setting stays defined when it is rolled back, but a standby no longer replays it.
-    if (const auto* const standby = joined_connection(session.lease);
+    if (const auto* const standby = joined_connection(session.checkout);
         standby && facts.kind == statement_kind::rollback_to_savepoint &&
         !standby->custom_names.statement_for(record.custom_names).empty())
         record.tracker.keep_transaction();
     // A standby that has joined before the first query has the former isolation level.
     if (facts.begin_isolation != routing::isolation::unspecified &&
         !session.transaction.has_read_elsewhere())
-        leave_standby(session.home(), session.lease, work);
+        leave_standby(session.home(), session.checkout, work);
 }
 
 }  // namespace pgtorii::core

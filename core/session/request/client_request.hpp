@@ -83,9 +83,14 @@ constexpr bool depends_on_session_state(char type)
     return type == 'P' || type == 'B' || type == 'D' || type == 'Q';
 }
 
-/// The routing state of the current request, or of its current segment (the part that goes to one
-/// node).
-struct routing_state {
+/// A request, or its current segment (the part that goes to one node), as it has been analyzed and
+/// routed.
+struct client_request {
+    std::vector<request_message> items{};  ///< Empty for a Query.
+    routing::query_facts_ptr facts{};
+    /// The first of its texts that waits for a catalog lookup.
+    routing::query_facts_ptr question{};
+
     routing::reason reason = routing::reason::read_balanced;
     /// The revision of the catalog cache when the request or segment began.
     std::uint64_t catalog_revision = 0;

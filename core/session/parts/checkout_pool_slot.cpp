@@ -1,6 +1,6 @@
 // Takes and returns pool slots, which permit holding server connections.
 
-#include "core/session/parts/lease.hpp"
+#include "core/session/parts/checkout.hpp"
 
 #include "core/session/worker/cluster_context.hpp"
 
@@ -10,7 +10,7 @@
 namespace pgtorii::core {
 
 /// Updates the recorded state of a pooled connection that the session has just checked out.
-void lease::note_checked_out(server_link& link)
+void checkout::note_checked_out(server_link& link)
 {
     link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
@@ -36,12 +36,12 @@ void lease::note_checked_out(server_link& link)
         link.settings_version = record_.settings.version();
 }
 
-pool_slot lease::slot_in(int server) const
+pool_slot checkout::slot_in(int server) const
 {
     return {&cluster_->links.account_of(*client_.pool, server), cluster_->loop.index()};
 }
 
-void lease::note_slot(int server)
+void checkout::note_slot(int server)
 {
     always_assert(server == primary_budget ? !has_primary_slot_ : unused_slot_node_ < 0);
     if (server == primary_budget)
@@ -50,7 +50,7 @@ void lease::note_slot(int server)
         unused_slot_node_ = static_cast<std::int16_t>(server);
 }
 
-server_link& lease::add_connection(std::unique_ptr<server_link> link)
+server_link& checkout::add_connection(std::unique_ptr<server_link> link)
 {
     if (unused_slot_node_ == link->node() && !link->slot)
         link->slot = slot_in(std::exchange(unused_slot_node_, -1));
@@ -60,7 +60,7 @@ server_link& lease::add_connection(std::unique_ptr<server_link> link)
 
 /// Takes a connection and its pool slot that another session of this worker and pool has released.
 /// Its socket is still registered with the event loop.
-void lease::adopt_connection(std::unique_ptr<server_link> link)
+void checkout::adopt_connection(std::unique_ptr<server_link> link)
 {
     if (link->slot.account->server() == primary_budget) {
         link->slot = {};
@@ -73,7 +73,7 @@ void lease::adopt_connection(std::unique_ptr<server_link> link)
     note_checked_out(add_connection(std::move(link)));
 }
 
-bool lease::take_idle(int server)
+bool checkout::take_idle(int server)
 {
     auto& idle = cluster_->idle;
     // The connection reserved for currval() is held during reads on a standby too, or it could be
@@ -98,7 +98,7 @@ bool lease::take_idle(int server)
     return true;
 }
 
-bool lease::take_slot_now(int server)
+bool checkout::take_slot_now(int server)
 {
     if (server == primary_budget ? has_primary_slot_ : unused_slot_node_ == server) return true;
     return_standby_slot();
@@ -113,25 +113,25 @@ bool lease::take_slot_now(int server)
     return true;
 }
 
-void lease::return_standby_slot()
+void checkout::return_standby_slot()
 {
     if (unused_slot_node_ >= 0)
         cluster_->links.return_slot(slot_in(std::exchange(unused_slot_node_, -1)));
 }
 
-void lease::release_unused_pool_slots()
+void checkout::release_unused_pool_slots()
 {
     return_standby_slot();
     if (has_primary_slot_ && links.empty() && shares_connections() && !transaction_.is_open())
         release_pool_slots();
 }
 
-void lease::note_authenticated()
+void checkout::note_authenticated()
 {
     if (std::exchange(has_unauthenticated_slot_, false)) cluster_->links.end_strangers_turn();
 }
 
-void lease::release_pool_slots()
+void checkout::release_pool_slots()
 {
     note_authenticated();
     return_standby_slot();
@@ -143,7 +143,7 @@ void lease::release_pool_slots()
         cluster_->links.return_slot(slot_in(primary_budget));
 }
 
-void lease::keep_or_release_login_connection()
+void checkout::keep_or_release_login_connection()
 {
     const bool is_own =
         is_exclusive || (!links.empty() && links.back()->residue.has(residue::login_trigger));
@@ -157,7 +157,7 @@ void lease::keep_or_release_login_connection()
     links.back()->note_sharer(client_.began);
 }
 
-void lease::take_extra_slot()
+void checkout::take_extra_slot()
 {
     using look_up_turn = link_pool::look_up_turn;
     const auto taken = cluster_->links.take_look_up_turn(*client_.pool, cluster_->loop.index());
@@ -165,7 +165,7 @@ void lease::take_extra_slot()
     has_extra_slot_ = taken == look_up_turn::extra;
 }
 
-void lease::release_connections()
+void checkout::release_connections()
 {
     const auto reserved_for = reservation_owner();
     const int primary = cluster_->view->primary;

@@ -1,4 +1,4 @@
-#include "routing/effects/verdict.hpp"
+#include "routing/effects/statement_effects.hpp"
 
 #include "routing/sql/analyze.hpp"
 
@@ -19,22 +19,23 @@ const catalog_facts plain_table{
     .tables = {"public.t"}, .written_tables = {"public.t"}, .writes_are_known = true};
 
 /// Returns the statement's possible effects on tables, session state and the catalog.
-verdict verdict_for(const std::string& sql, const catalog_facts* catalog = &plain_table,
-                    const verdict_by_name& by_name = {})
+statement_effects verdict_for(const std::string& sql, const catalog_facts* catalog = &plain_table,
+                              const effects_by_name& by_name = {})
 {
-    return verdict_of(*analyze(sql, {}), catalog, by_name);
+    return effects_of(*analyze(sql, {}), catalog, by_name);
 }
 
-bool is_wholly_unknown(const verdict& found)
+bool is_wholly_unknown(const statement_effects& found)
 {
-    return found.writes >= extent::database && found.leaves(verdict::anything) &&
+    return found.writes >= extent::database && found.leaves(statement_effects::anything) &&
            found.catalog != catalog_effect::none && found.touches_data &&
-           found.doubt != doubt::none;
+           found.uncertainty != uncertainty::none;
 }
 
-bool covers(const verdict& wide, const verdict& narrow)
+bool covers(const statement_effects& wide, const statement_effects& narrow)
 {
-    const bool has_state = (narrow.state & ~wide.state) == 0 || wide.leaves(verdict::anything);
+    const bool has_state =
+        (narrow.state & ~wide.state) == 0 || wide.leaves(statement_effects::anything);
     return wide.writes >= narrow.writes && has_state && wide.catalog >= narrow.catalog &&
            (wide.touches_data || !narrow.touches_data);
 }
@@ -81,7 +82,7 @@ TEST_CASE("Catalog facts narrow the possible effects of a statement")
     CHECK(verdict_for("TABLE t FOR UPDATE").touches_data);
 
     catalog_facts trigger{.writing_runs_code = true, .tables = {}};
-    CHECK(verdict_for("TABLE t", &trigger).doubt == doubt::none);
+    CHECK(verdict_for("TABLE t", &trigger).uncertainty == uncertainty::none);
     CHECK(is_wholly_unknown(verdict_for("DELETE FROM t", &trigger)));
     trigger.code_is_analyzed = trigger.code_is_clean = true;
     CHECK(verdict_for("DELETE FROM t", &trigger).state == 0);
@@ -119,7 +120,7 @@ TEST_CASE("EXECUTE has the effects of its prepared statement")
     CHECK(write.writes == extent::tables);
     CHECK(write.tables == plain_table.tables);
     CHECK(verdict_for("EXECUTE p", nullptr, running("SELECT set_config('a.b', 'c', false)"))
-              .leaves(verdict::settings));
+              .leaves(statement_effects::settings));
     CHECK(is_wholly_unknown(verdict_for("SET ROLE r; EXECUTE p", nullptr, running("TABLE t"))));
     CHECK(is_wholly_unknown(verdict_for("EXECUTE p(f())", nullptr, running("TABLE t"))));
 }

@@ -1,7 +1,7 @@
 // Reserves a released connection for the session that has advanced a sequence there,
 // because currval() and lastval() work only on that connection.
 
-#include "core/session/parts/lease.hpp"
+#include "core/session/parts/checkout.hpp"
 
 #include "core/base/time_limits.hpp"
 #include "core/session/worker/cluster_context.hpp"
@@ -12,7 +12,7 @@ namespace pgtorii::core {
 
 /// Called when currval() or lastval() runs in a later transaction than nextval(). Another session
 /// may have used the connection in between, so the pool reserves connections from now on.
-void lease::note_late_currval()
+void checkout::note_late_currval()
 {
     if (!cluster_->links.keep_numbers(*client_.pool)) return;
     client_.log(config::message_level::log,
@@ -24,7 +24,7 @@ void lease::note_late_currval()
 
 /// Nothing shows in advance that an application will call currval(), so the first few nextval()
 /// calls in a pool reserve their connection on trial.
-void lease::note_sequence_advanced()
+void checkout::note_sequence_advanced()
 {
     constexpr unsigned trial_count = 16;
     auto& trials = client_.pool->sequence_trials;
@@ -34,7 +34,7 @@ void lease::note_sequence_advanced()
     reservation_.begin(false);
 }
 
-bool lease::count_discard_for_call()
+bool checkout::count_discard_for_call()
 {
     constexpr std::uint8_t many = 8;
     if (discards_for_calls_ == many) return true;
@@ -44,7 +44,7 @@ bool lease::count_discard_for_call()
 
 /// Called when the connections are released. Returns this session's key if they are reserved for
 /// its currval() calls, which usually follow soon. Otherwise returns an empty key.
-session_key lease::reservation_owner()
+session_key checkout::reservation_owner()
 {
     for (const auto& link : links) {
         if (!link->residue.remove(residue::own_sequences)) continue;
@@ -59,7 +59,7 @@ session_key lease::reservation_owner()
 }
 
 /// Starts the timer that ends the reservation if other clients are waiting.
-void lease::arm_reservation_timer()
+void checkout::arm_reservation_timer()
 {
     if (!reserves_for_currval()) return;
     auto& currval_timer = rare().currval_timer;
@@ -68,7 +68,7 @@ void lease::arm_reservation_timer()
     cluster_->loop.arm(*currval_timer, fixed_limits.currval_reservation);
 }
 
-void lease::end_reservation()
+void checkout::end_reservation()
 {
     if (reserves_for_currval()) cluster_->idle.end_keeping(*client_.pool, client_.identity());
     reservation_.end();
@@ -76,7 +76,7 @@ void lease::end_reservation()
 }
 
 /// Called after DISCARD ALL and at the end of the session.
-void lease::forget_sequence_values()
+void checkout::forget_sequence_values()
 {
     end_reservation();
     has_released_sequences_ = false;

@@ -1,4 +1,4 @@
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/session_work.hpp"
 
 #include "core/statistics/census.hpp"
 #include "protocol/message.hpp"
@@ -53,18 +53,18 @@ bool place::narrow(const place& wish)
     return wish.what == balanced;
 }
 
-void unit_at_work::tell_instead(const protocol::pg_error& error)
+void session_work::tell_instead(const protocol::pg_error& error)
 {
     protocol::message_buffer out;
     out.error_response(error);
     told_instead.assign(reinterpret_cast<const char*>(out.bytes().data()), out.size());
 }
 
-void unit_at_work::clear()
+void session_work::clear()
 {
-    way = {};
-    now = {};
-    clear_list(items);
+    clear_list(request.items);
+    request = {.items = std::move(request.items)};
+    progress = {};
     for (auto* const notes : {&parses, &executes, &closes, &bound, &described}) {
         if (notes->capacity() > kept_count_max) {
             *notes = {};
@@ -85,8 +85,6 @@ void unit_at_work::clear()
     timer.clear();
     judged = nullptr;
     judged_place = {};
-    facts = nullptr;
-    question = nullptr;
     long_text.reset();
     for (auto* const text : {&query_text, &effects_text, &told_instead, &held_results,
                              &held_completion, &refused_setting})
@@ -100,15 +98,15 @@ void unit_at_work::clear()
     is_timeout_suspended = false;
 }
 
-std::string_view unit_at_work::running_statement() const
+std::string_view session_work::running_statement() const
 {
     std::string_view text;
-    if (now.is_query()) {
+    if (progress.is_query()) {
         text = std::string_view{query_text}.substr(0, query_text.find('\0'));
     } else if (judged) {
         text = judged->text;
-    } else if (!items.empty() && items.front().statement) {
-        text = items.front().statement->text;
+    } else if (!request.items.empty() && request.items.front().statement) {
+        text = request.items.front().statement->text;
     }
     return text.substr(0, kept_statement_bytes);
 }

@@ -5,12 +5,12 @@
 #include "core/prepared/prepared_statements.hpp"
 #include "core/prepared/request_names.hpp"
 #include "core/runtime/loop/deadlines.hpp"
+#include "core/session/request/client_request.hpp"
 #include "core/session/request/internal_replies.hpp"
 #include "core/session/request/pending_messages.hpp"
 #include "core/session/request/pipeline.hpp"
 #include "core/session/request/process_id_state.hpp"
 #include "core/session/request/read_history.hpp"
-#include "core/session/request/request_analysis.hpp"
 #include "core/session/request/request_progress.hpp"
 #include "core/session/request/retry_buffer.hpp"
 #include "core/session/request/standby_part.hpp"
@@ -43,22 +43,22 @@ struct place {
     bool narrow(const place& wish);
 };
 
-/// Where a unit goes, and why.
-struct unit_route {
+/// Where a request goes, and why.
+struct request_route {
     int node = -1;
     routing::decision choice;
 };
 
-/// What a session keeps of a unit while it serves it. It is the worker's, and a session without
-/// work has none: there are as many as units under way, however many clients are idle.
-struct unit_at_work {
-    unit_at_work() = default;
-    ~unit_at_work() { stop_resting(); }
-    unit_at_work(const unit_at_work&) = delete;
-    unit_at_work& operator=(const unit_at_work&) = delete;
+/// What a session keeps of a request while it serves it. It is the worker's, and a session without
+/// work has none: there are as many as requests under way, however many clients are idle.
+struct session_work {
+    session_work() = default;
+    ~session_work() { stop_resting(); }
+    session_work(const session_work&) = delete;
+    session_work& operator=(const session_work&) = delete;
 
     /// Its session goes idle and leaves it in this place, where others may take it away.
-    void rest_at(std::unique_ptr<unit_at_work>*& place, std::unique_ptr<unit_at_work>& owner)
+    void rest_at(std::unique_ptr<session_work>*& place, std::unique_ptr<session_work>& owner)
     {
         place = &owner;
         resting_place_ = &place;
@@ -68,9 +68,8 @@ struct unit_at_work {
         if (resting_place_) *std::exchange(resting_place_, nullptr) = nullptr;
     }
 
-    std::vector<request_message> items;
-    routing_state way;
-    request_progress now;
+    client_request request;
+    request_progress progress;
     std::unique_ptr<core::pipeline> pipeline;  ///< Null unless requests are sent ahead.
     core::retry_buffer retry_buffer;
     internal_replies internal;
@@ -121,9 +120,6 @@ struct unit_at_work {
     std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
     /// Likewise: the standby for its reads, and the causal ticket that the standby had replayed.
     std::pair<int, std::uint64_t> replayed_at_begin{-1, 0};
-    routing::query_facts_ptr facts;
-    /// The first text of the unit that is waiting for the catalog.
-    routing::query_facts_ptr question;
     unsigned lookup_count = 0;  ///< Catalog lookups that the open transaction has waited for.
     /// Of a Query that is passed on as it comes.
     std::optional<routing::statement_scan> long_text;
@@ -145,11 +141,11 @@ struct unit_at_work {
     void clear();
 
 private:
-    std::unique_ptr<unit_at_work>** resting_place_ = nullptr;
+    std::unique_ptr<session_work>** resting_place_ = nullptr;
 };
 
 /// Returns true if requests have been sent behind the current one.
-inline bool has_queued(const unit_at_work& work)
+inline bool has_queued(const session_work& work)
 {
     return work.pipeline && !work.pipeline->queued().empty();
 }

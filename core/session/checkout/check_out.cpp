@@ -1,4 +1,4 @@
-#include "core/session/checkout/checkout.hpp"
+#include "core/session/checkout/check_out.hpp"
 
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/inline_reset.hpp"
@@ -34,58 +34,60 @@ void report_lost_connection(session_state& session, server_link& link)
     }
     const bool has_transaction = session.transaction.status() != 'I';
     client.refuse(has_transaction ? rolled_back_error(node) : lost);
-    drop_connection(client, session.lease, session.work(), link);
+    drop_connection(client, session.checkout, session.work(), link);
     if (has_transaction) lose_transaction(session);
 }
 
 }  // namespace
 
-task<request_outcome> hold_request(session_state& session, unit& request)
+task<request_outcome> hold_request(session_state& session, request_framing& framing)
 {
-    if (session.transaction.status() == 'I' && session.lease.is_blocked_by_pause()) {
-        co_await session.lease.wait_for_resume();
-        if (session.client.wants_cancel) (void)analyze_and_route(session, request);
-        const auto outcome = co_await fail_if_canceled(session, request);
+    if (session.transaction.status() == 'I' && session.checkout.is_blocked_by_pause()) {
+        co_await session.checkout.wait_for_resume();
+        if (session.client.wants_cancel) (void)analyze_and_route(session, framing);
+        const auto outcome = co_await fail_if_canceled(session, framing);
         if (outcome != request_outcome::pending) co_return outcome;
     }
-    if (session.transaction.is_displaced() && !co_await move_before_request(session, request))
+    if (session.transaction.is_displaced() && !co_await move_before_request(session, framing))
         co_return unless_session_ended(session, request_outcome::refused);
     if (session.transaction.is_lost()) {
-        if (co_await replace_lost_transaction(session, request)) co_return request_outcome::pending;
+        if (co_await replace_lost_transaction(session, framing)) co_return request_outcome::pending;
     } else if (!session.transaction.has_unreported_loss() ||
-               !refuse_work_after_commit(session, request)) {
+               !refuse_work_after_commit(session, framing)) {
         co_return request_outcome::pending;
     }
     co_return unless_session_ended(session, request_outcome::refused);
 }
 
-server_link* check_out_at_once(session_state& session, const unit& request, const unit_route& route)
+server_link* check_out_at_once(session_state& session, const request_framing& framing,
+                               const request_route& route)
 {
-    auto& lease = session.lease;
-    if (lease.shares_connections() && !lease.has_pool_slot_for(route.node))
-        (void)lease.take_idle(lease.budget_of(route.node));
-    auto* link = route.node >= 0 ? lease.connection_to(route.node) : nullptr;
+    auto& checkout = session.checkout;
+    if (checkout.shares_connections() && !checkout.has_pool_slot_for(route.node))
+        (void)checkout.take_idle(checkout.budget_of(route.node));
+    auto* link = route.node >= 0 ? checkout.connection_to(route.node) : nullptr;
     if (!link) return nullptr;
-    link = ready_connection(session, route.node, may_reset_inline(session, request, *link));
-    if (!link || must_check_result_type(session, request, *link)) return nullptr;
-    return is_route_outdated(session.client, session.transaction, lease, route, *link) ? nullptr
-                                                                                       : link;
+    link = ready_connection(session, route.node, may_reset_inline(session, framing, *link));
+    if (!link || must_check_result_type(session, framing, *link)) return nullptr;
+    return is_route_outdated(session.client, session.transaction, checkout, route, *link) ? nullptr
+                                                                                          : link;
 }
 
-server_link* check_out_after_queue(session_state& session, const unit& request,
-                                   const unit_route& route)
+server_link* check_out_after_queue(session_state& session, const request_framing& framing,
+                                   const request_route& route)
 {
-    session.work().way.plain_read = nullptr;  // node states may have changed during the wait
+    session.work().request.plain_read = nullptr;  // node states may have changed during the wait
     if (session.client.is_over() || session.client.wants_cancel) return nullptr;
-    return check_out_at_once(session, request, route);
+    return check_out_at_once(session, framing, route);
 }
 
-task<server_link*> check_out(session_state& session, const unit& request, unit_route& route)
+task<server_link*> check_out(session_state& session, const request_framing& framing,
+                             request_route& route)
 {
     auto& client = session.client;
-    session.work().way.sends_deferred_begin = false;  // replayed state must follow the BEGIN
+    session.work().request.sends_deferred_begin = false;  // replayed state must follow the BEGIN
     for (bool has_lost_connection = false;;) {
-        auto* const link = co_await check_out_connection(session, route, &request);
+        auto* const link = co_await check_out_connection(session, route, &framing);
         if (!link || client.is_over()) co_return nullptr;
         // A cancel request that arrived during the wait would reach the server before the
         // statement, so cancel the statement here.
@@ -93,7 +95,7 @@ task<server_link*> check_out(session_state& session, const unit& request, unit_r
             client.refuse({});
             co_return nullptr;
         }
-        if (!must_check_result_type(session, request, *link)) co_return link;
+        if (!must_check_result_type(session, framing, *link)) co_return link;
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
         if (link->is_broken()) {
             // Do not retry after a second loss, which the statement itself may have caused.
@@ -104,10 +106,10 @@ task<server_link*> check_out(session_state& session, const unit& request, unit_r
             }
             drop_at_checkout(session, *link);
             // Give the health check time to detect the failure.
-            (void)co_await is_gone(client, session.lease, route.node);
+            (void)co_await is_gone(client, session.checkout, route.node);
             continue;
         }
-        if (!is_route_outdated(client, session.transaction, session.lease, route, *link))
+        if (!is_route_outdated(client, session.transaction, session.checkout, route, *link))
             co_return link;
         route.node = -1;
     }

@@ -1,6 +1,6 @@
 // Tracks the nodes that a session can use, and waits for one.
 
-#include "core/session/parts/lease.hpp"
+#include "core/session/parts/checkout.hpp"
 
 #include "core/session/worker/cluster_context.hpp"
 
@@ -18,7 +18,7 @@ constexpr std::chrono::seconds primary_retry_pause{1};
 
 }  // namespace
 
-void lease::avoid(int node)
+void checkout::avoid(int node)
 {
     cluster_->request_health_check(node);
     const auto epoch = cluster_->view->epoch;
@@ -28,12 +28,12 @@ void lease::avoid(int node)
 }
 
 /// A session that keeps its connections must not become the one that holds up a smart shutdown.
-bool lease::may_take_idle(int node) const
+bool checkout::may_take_idle(int node) const
 {
     return shares_connections() || !cluster_->links.withholds_idle(node);
 }
 
-task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> stop_condition)
+task<bool> checkout::wait_for_primary(clock::time_point until, std::function<bool()> stop_condition)
 {
     bool is_found = false;
     auto retry_at = cluster_->loop.now() + primary_retry_pause;
@@ -57,12 +57,12 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
     co_return is_found;
 }
 
-clock::time_point lease::outage_wait_end() const
+clock::time_point checkout::outage_wait_end() const
 {
     return cluster_->view->outage.wait_end(client_.settings->failover_hold_timeout);
 }
 
-bool lease::is_for_logins_only(int node) const
+bool checkout::is_for_logins_only(int node) const
 {
     const auto& view = *cluster_->view;
     const auto id = static_cast<std::size_t>(node);
@@ -70,13 +70,13 @@ bool lease::is_for_logins_only(int node) const
            cluster_->loop.now() >= outage_wait_end();
 }
 
-bool lease::is_paused() const
+bool checkout::is_paused() const
 {
     const auto& paused = *cluster_->paused;
     return paused.contains(std::string{}) || paused.contains(std::string{client_.database()});
 }
 
-task<> lease::wait_for_resume()
+task<> checkout::wait_for_resume()
 {
     rare().paused_since = cluster_->loop.now();
     co_await client_.wait_until([this] { return !is_blocked_by_pause(); },
@@ -86,7 +86,7 @@ task<> lease::wait_for_resume()
 
 /// Idle connections that the session cannot use may have exhausted max_connections or a CONNECTION
 /// LIMIT. Returns true if one was closed.
-runtime::task<bool> lease::close_idle_on_server(int node)
+runtime::task<bool> checkout::close_idle_on_server(int node)
 {
     cluster_->recall_idle();
     co_await client_.sleep(std::chrono::milliseconds{10}, interruption::none);
