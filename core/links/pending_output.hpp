@@ -18,12 +18,14 @@ public:
     std::span<const std::byte> bytes() const { return std::span{bytes_}.subspan(begin_); }
     void append(std::span<const std::byte> more)
     {
+        if (bytes_.empty()) bytes_.reserve(first_bytes);
         bytes_.insert(bytes_.end(), more.begin(), more.end());
     }
     void consume(std::size_t count);
     void clear();
 
 private:
+    static constexpr std::size_t first_bytes = 512;  // holds the messages of a usual request
     static constexpr std::size_t keep_bytes_max = 16 * 1024;
     std::vector<std::byte> bytes_;
     std::size_t begin_ = 0;

@@ -118,7 +118,7 @@ link_facts server_link::facts() const
 void server_link::send(std::span<const std::byte> bytes)
 {
     if (bytes.empty()) return;
-    if (!is_corked && !sendable_bytes_ && output.is_empty() && transport.is_writable()) {
+    if (cork_count_ == 0 && !sendable_bytes_ && output.is_empty() && transport.is_writable()) {
         const auto sent = transport.write(bytes);
         if (sent.has_error()) return;
         bytes = bytes.subspan(*sent);

@@ -58,7 +58,6 @@ public:
     pending_output output;
     /// While it has this much to send, nothing more is read for it from a client.
     static constexpr std::size_t output_bytes_max = 64 * 1024;
-    bool is_corked = false;  ///< What is sent gathers in `output`, to go with one call.
     /// The start of a message whose rest has not come: it must be read as one piece.
     std::vector<std::byte> carry;
     /// Bytes of a message being streamed through that are still to come.
@@ -215,6 +214,18 @@ public:
     void send(std::span<const std::byte> bytes);
     /// Sends more of `output`. False: the connection is lost, and the server has said nothing more.
     bool flush();
+    /// While this object lives, what is sent stays in `output`, so that the next flush() takes one
+    /// system call.
+    class scoped_cork {
+    public:
+        explicit scoped_cork(server_link& link) : link_(link) { ++link_.cork_count_; }
+        ~scoped_cork() { --link_.cork_count_; }
+        scoped_cork(const scoped_cork&) = delete;
+        scoped_cork& operator=(const scoped_cork&) = delete;
+
+    private:
+        server_link& link_;
+    };
     /// Between these two, all that is sent stays in `output`.
     void withhold() { sendable_bytes_ = output.size(); }
     void stop_withholding() { sendable_bytes_.reset(); }
@@ -230,6 +241,7 @@ private:
     void settle_unit(bool has_failed);
 
     std::optional<std::size_t> sendable_bytes_;  // of `output`, while the rest is withheld
+    std::uint8_t cork_count_ = 0;
     const catalog_change_counter* catalog_ = nullptr;
     std::uint64_t seen_generation_ = 0;
     bool has_unsettled_ = false;              // any of the next four

@@ -13,7 +13,7 @@ namespace pgtorii::routing {
 inline constexpr std::uint64_t unparsed_fingerprint = ~std::uint64_t{0};
 
 /// Reads the facts out of SQL texts. libpg_query is the only judge of SQL; a text that it refuses,
-/// or that is over the limits, is one statement of kind `unparsed`: for the primary, and with an
+/// or that is over the limits, is one statement of kind `unparsed`: for the primary, and with
 /// unknown effects. It may also be any number of statements of any kind, unless its tokens show one
 /// that starts with SELECT, INSERT, UPDATE, DELETE, MERGE, WITH or VALUES. Owns buffers that are
 /// used again: one for each thread. The answers depend on the text and the limits only.

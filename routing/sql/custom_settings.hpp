@@ -8,8 +8,8 @@
 namespace pgtorii::routing {
 
 // PostgreSQL does not list custom settings ("app.user"), so a session state check must know their
-// names. For code that cannot be analyzed, its words are the only hint. Hints never narrow a
-// verdict.
+// names. For code that cannot be analyzed, its words are the only hint. Hints never narrow
+// a statement's possible effects.
 
 /// Returns true if code, such as the body of a DO, may set a custom setting for longer than its
 /// transaction.

@@ -143,6 +143,7 @@ request_message decode_message_head(const client& client, const session_record& 
 {
     request_message item;
     item.type = header.type;
+    item.total = static_cast<std::uint32_t>(header.total());
     const auto head = client.input.bytes().subspan(protocol::frame_header::size);
     if (header.type == 'F') {
         item.function = function_of(head);

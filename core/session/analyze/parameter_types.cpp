@@ -35,14 +35,6 @@ bool needs_internal_describe(const request_message& item, std::span<const std::b
     return !described || described->kind != 'S' || described->name != name;
 }
 
-void send_internal_describe(session_home& home, session_work& work, server_link& link,
-                            const prepared_ptr& statement, consumer who)
-{
-    internal_messages{home, link, who}
-        .describe_statement(statement->link_name(), work.described.add(statement))
-        .send();
-}
-
 void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,
                        std::span<const std::byte> body)
 {

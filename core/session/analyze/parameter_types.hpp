@@ -14,10 +14,6 @@ namespace pgtorii::core {
 /// Returns true if the message is a Parse that needs an internal Describe after it. `following` is
 /// the client's input after the message, as far as it has arrived.
 bool needs_internal_describe(const request_message& item, std::span<const std::byte> following);
-/// Sends an internal Describe for the statement's parameter types, as part of the client's request.
-void send_internal_describe(session_home& home, session_work& work, server_link& link,
-                            const prepared_ptr& statement,
-                            protocol::consumer who = protocol::consumer::replay);
 /// Records whether a Bind sends binary values for parameters whose types the server has inferred.
 /// The statement may be null.
 void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,

@@ -48,13 +48,14 @@ task<bool> replay_in_one_batch(session_state& session, server_link& link,
     const auto defining = is_idle ? link.custom_names.statement_for(names) : std::string{};
     const bool asks_isolation = is_idle && link.isolation == link_isolation::unknown &&
                                 link.node() != session.checkout.main_node();
-    link.is_corked = true;
-    for (const auto& each : statements) send_internal_query(home, link, each);
-    if (lacks_application_name_after(session.client, link, statements))
-        send_internal_query(home, link, application_name_sql(session.client));
-    if (!defining.empty()) send_internal_query(home, link, defining);
-    if (asks_isolation) send_internal_query(home, link, isolation_query);
-    link.is_corked = false;
+    {
+        const server_link::scoped_cork cork{link};
+        for (const auto& each : statements) send_internal_query(home, link, each);
+        if (lacks_application_name_after(session.client, link, statements))
+            send_internal_query(home, link, application_name_sql(session.client));
+        if (!defining.empty()) send_internal_query(home, link, defining);
+        if (asks_isolation) send_internal_query(home, link, isolation_query);
+    }
     const auto result = co_await finish_internal(session, link);
     if (!defining.empty()) link.custom_names.add_known(names);
     if (result && asks_isolation) link.isolation = isolation_named(result.value());

@@ -249,8 +249,10 @@ task<bool> describe_sql_statements(session_state& session)
         });
         if (holder == links.end() || statement->inferred.are_known()) continue;
         auto& link = **holder;
-        send_internal_describe(session.home(), session.work(), link, statement, consumer::internal);
-        internal_messages{session.home(), link}.sync().send();
+        internal_messages{session.home(), link}
+            .describe_statement(statement->link_name(), session.work().described.add(statement))
+            .sync()
+            .send();
         // If its table is gone, the error follows the ParameterDescription.
         (void)co_await finish_internal(session, link);
     }

@@ -299,13 +299,8 @@ void close_dropped_statements(session_home& home, const session_record& record, 
     if (is_closed && needs_sync) internal_messages{home, link}.sync().send();
 }
 
-bool prepare_for_message(session_state& session, server_link& link, const request_message& item,
-                         std::span<const std::byte> before)
+void prepare_for_message(session_state& session, server_link& link, const request_message& item)
 {
-    bool is_written = false;
-    const auto write_before = [&] {
-        if (!std::exchange(is_written, true)) link.send(before);
-    };
     // A plain read names no other statement, and advances no sequence.
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
     const bool needs_checks = facts && !facts->is_plain_read;
@@ -316,54 +311,38 @@ bool prepare_for_message(session_state& session, server_link& link, const reques
         if (!uses_portal) {
             for (const auto& name : foreign_statements(session.record, session.checkout,
                                                        session.work(), link, *facts)) {
-                write_before();
                 internal_messages{session.home(), link}.drop_statement(name).send();
             }
         }
-        if (names_statements(item)) {
-            write_before();
+        if (names_statements(item))
             replay_named(session.home(), session.record, session.transaction, link, item);
-        }
         if (item.type == 'E' && session.transaction.has_unreported_loss() &&
             commits(facts->first()) && !session.record.tracker.unit_ends_transaction()) {
-            write_before();
             // After this error the server skips the COMMIT and the rest of its request.
             internal_messages out{session.home(), link, consumer::lost_commit};
             out.run("ROLLBACK").run("pgtorii: the transaction of this COMMIT was lost").send();
         }
         if (item.type == 'E' && link.node() == session.checkout.main_node() &&
-            needs_earlier_snapshot(session.record, session.transaction, *facts)) {
-            write_before();
+            needs_earlier_snapshot(session.record, session.transaction, *facts))
             take_snapshot_in_request(session.home(), link);
-        }
         if (facts->uses_process_ids && item.type == 'E') {
-            write_before();
             send_signal_checks(session.home(), session.work(), link, item);
         } else if (facts->uses_process_ids && item.type == 'B') {
-            if (const auto replacement = rewrite_for_bind(session, link, item)) {
-                write_before();
-                replay_statement(session, link, *replacement);
-                return true;
-            }
+            if (const auto replacement = rewrite_for_bind(session, link, item))
+                return replay_statement(session, link, *replacement);
         }
     }
     if (needs_statement(session.record, link, item) || stale_name(link, item) ||
-        item.is_lost_portal) {
-        write_before();
+        item.is_lost_portal)
         synchronize_object(session, link, item);
-    }
     if (const auto& arguments = item.extra().cached_arguments) {
-        write_before();
         internal_messages{session.home(), link, consumer::replay}
             .run_portal(*item.statement, *arguments)
             .send();
     }
     if (needs_checks && item.type == 'E' &&
-        must_discard_sequences(session, link, item.statement->facts)) {
-        write_before();
+        must_discard_sequences(session, link, item.statement->facts))
         discard_sequences_in_request(session.home(), link);
-    }
-    return is_written;
 }
 
 }  // namespace pgtorii::core

@@ -46,9 +46,7 @@ void close_stale_names(session_home& home, const session_record& record, const s
 /// extended request; before a Query they need their own Sync.
 void close_dropped_statements(session_home& home, const session_record& record, server_link& link,
                               bool needs_sync);
-/// Prepares `link` so that the message behaves as on a dedicated connection. If that takes any
-/// internal message, first sends `before`, the client's preceding bytes, and returns true.
-bool prepare_for_message(session_state& session, server_link& link, const request_message& item,
-                         std::span<const std::byte> before);
+/// Prepares `link` so that the message behaves as on a dedicated connection.
+void prepare_for_message(session_state& session, server_link& link, const request_message& item);
 
 }  // namespace pgtorii::core

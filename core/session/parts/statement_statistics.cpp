@@ -227,6 +227,9 @@ void time_message(const client& client, const session_record& record, session_wo
     if (item.type != 'E' && (!item.statement || !item.is_after_executes)) return;
     const auto execution_target =
         target_on(node, main_node, item.reason.value_or(work.request.reason));
+    if (work.request.is_single_statement && item.statement && work.timer.is_empty() &&
+        time_single_statement(client, work, *item.statement->facts, execution_target))
+        return;
     auto sent = make_timed_prepared(client, record, work, item.statement, execution_target);
     if (item.type != 'E') {
         sent.part = item.type == 'P' ? part::parse : part::bind;

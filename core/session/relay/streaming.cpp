@@ -135,7 +135,6 @@ void forward_copy_data(client& client, client_stream& stream, server_link& link,
         ++client.copy_data_count;
     }
     const auto available = std::min(length, buffered.size());
-    link.is_corked = false;
     link.send(buffered.first(available));
     stream.begin_streaming(length - available);
     client.input.consume(available);
@@ -150,19 +149,20 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     const auto buffered = client.input.bytes();
     const auto available = std::min(buffered.size(), header.total());
     const bool is_whole = available == header.total();
-    bool is_written = false;
+    // Small messages accumulate in the output buffer, and are sent with one system call.
+    const server_link::scoped_cork cork{link};
     work.request.catalog_revision = client.catalog().revision();
     switch (header.type) {
     case 'X':
         client.log_received(buffered.first(available));
         client.is_gone = true;
         return false;
-    case 'd': forward_copy_data(client, session.stream, link, header); return true;
     case 'c':
     case 'f':
         client.log_received(buffered.first(available));
         link.ledger.copy_ended();
         if (work.progress.is_query() && is_whole) work.progress.end_query();
+        link.send(buffered.first(available));
         break;
     case 'Q':
         return forward_query(
@@ -191,22 +191,12 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         if (work.progress.has_executed) item.reason = routing::reason::multi_statement;
         apply_message(work, item);
         work.portals.place(link.node());
-        prepare_for_message(session, link, item, {});
-        if (work.commit.is_enabled()) mark_before_message(session, link, item, {});
-        note_message_sent(session, link, item, link.node() != session.checkout.main_node());
-        is_written = is_renamed(item);
-        if (is_written)
-            write_renamed(session.home(), link, item, client.input.bytes().first(available));
-        if (needs_internal_describe(item, buffered.subspan(available))) {
-            if (!std::exchange(is_written, true)) link.send(buffered.first(available));
-            send_internal_describe(session.home(), work, link, item.statement);
-        }
+        send_message(session, link, item, buffered);
         // Like a Query, a FunctionCall ends its request with its last byte.
         if (header.type == 'F' && !is_whole) work.progress.sent_query(true);
         break;
     }
     }
-    if (!is_written) link.send(client.input.bytes().first(available));
     session.stream.begin_streaming(header.total() - available);
     client.input.consume(available);
     return true;
@@ -260,11 +250,11 @@ bool forward_client(session_state& session, server_link& link)
             has_read = has_progressed = true;
             continue;
         }
-        // Small messages accumulate in the output buffer, and are sent with one system call.
-        link.is_corked = true;
-        const bool can_continue = forward_message(session, link, *header);
-        link.is_corked = false;
-        if (!can_continue) break;
+        if (header->type == 'd') {
+            forward_copy_data(client, stream, link, *header);
+        } else if (!forward_message(session, link, *header)) {
+            break;
+        }
         has_progressed = true;
     }
     // Flush every connection, because a Sync may be queued on the others too. pump() sends any

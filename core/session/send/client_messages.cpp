@@ -197,6 +197,46 @@ routing::statement_effects effects_of_unknown_portal(const session_state& sessio
     return found;
 }
 
+/// Writes as much of a message as has arrived, with the statement's name on server connections.
+void write_renamed(session_home& home, server_link& link, const request_message& item,
+                   std::span<const std::byte> bytes)
+{
+    const auto& name = item.statement->shared_name;
+    // The name follows the header and either the portal name (Bind) or the object type (Describe).
+    const std::size_t before =
+        protocol::frame_header::size + (item.type == 'B'   ? item.name_bytes + 1
+                                        : item.type == 'D' ? 1
+                                                           : 0);
+    const auto own = bytes.subspan(before);
+    const auto own_length =
+        static_cast<std::size_t>(std::ranges::find(own, std::byte{}) - own.begin());
+    const auto header = protocol::peek_header(bytes);
+    const auto length = static_cast<std::uint32_t>(header->length - own_length + name.size());
+    auto& out = home.replies;
+    out.head(item.type, length);
+    out.raw(bytes.subspan(protocol::frame_header::size, before - protocol::frame_header::size));
+    out.raw(std::as_bytes(std::span{name}));
+    out.raw(own.subspan(own_length));
+    send_buffered(home, link);
+}
+
+std::span<const std::byte> after(const request_message& item, std::span<const std::byte> input)
+{
+    return input.subspan(std::min<std::size_t>(item.total, input.size()));
+}
+
+/// Returns true if the result type that this Describe returns must be recorded, because the client
+/// may rely on it later: see must_check_result_type().
+bool must_record_description(const checkout& checkout, const server_link& link,
+                             const request_message& item)
+{
+    if (!item.statement) return false;
+    if (!item.names_portal) return !item.statement->name.empty() || item.statement->infers_types;
+    // On a connection that the session keeps, the server itself reports a changed result type.
+    return !item.statement->name.empty() &&
+           (checkout.shares_connections() || item.statement->described_on != link.connected_at);
+}
+
 /// Counts and logs an Execute, and records its effects.
 void note_execute(session_state& session, server_link& link, const request_message& item)
 {
@@ -424,35 +464,14 @@ void send_query(session_state& session, server_link& link, const request_framing
     if (!framing.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
 }
 
-void write_renamed(session_home& home, server_link& link, const request_message& item,
-                   std::span<const std::byte> bytes)
-{
-    const auto& name = item.statement->shared_name;
-    // The name follows the header and either the portal name (Bind) or the object type (Describe).
-    const std::size_t before =
-        protocol::frame_header::size + (item.type == 'B'   ? item.name_bytes + 1
-                                        : item.type == 'D' ? 1
-                                                           : 0);
-    const auto own = bytes.subspan(before);
-    const auto own_length =
-        static_cast<std::size_t>(std::ranges::find(own, std::byte{}) - own.begin());
-    const auto header = protocol::peek_header(bytes);
-    const auto length = static_cast<std::uint32_t>(header->length - own_length + name.size());
-    auto& out = home.replies;
-    out.head(item.type, length);
-    out.raw(bytes.subspan(protocol::frame_header::size, before - protocol::frame_header::size));
-    out.raw(std::as_bytes(std::span{name}));
-    out.raw(own.subspan(own_length));
-    send_buffered(home, link);
-}
-
-void note_message_sent(session_state& session, server_link& link, const request_message& item,
-                       bool is_on_standby)
+void note_message(session_state& session, server_link& link, const request_message& item,
+                  std::span<const std::byte> input)
 {
     auto& work = session.work();
     auto& checkout = session.checkout;
     using protocol::expected_kind;
     std::uint32_t tag = 0;
+    const bool is_on_standby = link.node() != checkout.main_node();
     const bool is_journaled = item.names_portal && !item.is_broken;  // can be undone on error
     // A Parse takes a snapshot, too.
     if (is_on_standby && item.statement && item.statement->facts &&
@@ -485,6 +504,9 @@ void note_message_sent(session_state& session, server_link& link, const request_
             log_node_statement(session.client, work, link, prefix_of('P'), item.statement->text);
         }
         link.ledger.expect(expected_kind::parse, work.parses.add(item.statement));
+        if (needs_internal_describe(item, after(item, input)))
+            link.ledger.expect(expected_kind::describe_statement,
+                               work.described.add(item.statement), consumer::replay);
         break;
     case 'B':
         if (item.statement)
@@ -496,10 +518,7 @@ void note_message_sent(session_state& session, server_link& link, const request_
         break;
     case 'D':
         log_node_statement(session.client, work, link, {}, "D message");
-        // The client may rely on this description later: see must_check_result_type().
-        if (item.statement &&
-            (!item.statement->name.empty() || (item.statement->infers_types && !item.names_portal)))
-            tag = work.described.add(item.statement);
+        if (must_record_description(checkout, link, item)) tag = work.described.add(item.statement);
         link.ledger.expect(item.names_portal ? expected_kind::describe_portal
                                              : expected_kind::describe_statement,
                            tag);
@@ -532,41 +551,38 @@ void note_message_sent(session_state& session, server_link& link, const request_
     }
 }
 
+void write_message(session_home& home, server_link& link, const request_message& item,
+                   std::span<const std::byte> input)
+{
+    const auto following = after(item, input);
+    const auto message = input.first(input.size() - following.size());
+    if (is_renamed(item))
+        write_renamed(home, link, item, message);
+    else
+        link.send(message);
+    if (item.type != 'P' || !needs_internal_describe(item, following)) return;
+    home.replies.describe_statement(item.statement->link_name());
+    send_buffered(home, link);
+}
+
+void send_message(session_state& session, server_link& link, const request_message& item,
+                  std::span<const std::byte> input)
+{
+    prepare_for_message(session, link, item);
+    if (session.work().commit.is_enabled()) mark_before_message(session, link, item);
+    note_message(session, link, item, input);
+    write_message(session.home(), link, item, input);
+}
+
 void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     work.progress.await_sync();
-    std::size_t unsent_from = 0;
-    const bool is_on_standby = link.node() != session.checkout.main_node();
-    const bool may_rename = session.checkout.shares_connections();
-    // Send all pieces with one system call.
-    link.is_corked = may_rename && std::ranges::any_of(work.request.items, is_renamed);
+    const server_link::scoped_cork cork{link};
     if (must_emulate_earlier_reads(session.transaction, session.checkout, work, link))
         emulate_earlier_reads(session.home(), session.transaction, work, link);
-    for (const auto& item : work.request.items) {
-        if (prepare_for_message(session, link, item,
-                                bytes.subspan(unsent_from, item.offset - unsent_from)))
-            unsent_from = item.offset;
-        if (work.commit.is_enabled() &&
-            mark_before_message(session, link, item,
-                                bytes.subspan(unsent_from, item.offset - unsent_from)))
-            unsent_from = item.offset;
-        note_message_sent(session, link, item, is_on_standby);
-        if (may_rename && is_renamed(item)) {
-            link.send(bytes.subspan(unsent_from, item.offset - unsent_from));
-            unsent_from = item.offset + item.total;
-            write_renamed(session.home(), link, item, bytes.subspan(item.offset, item.total));
-        }
-        if (const auto end = item.offset + item.total;
-            needs_internal_describe(item, bytes.subspan(end))) {
-            link.is_corked = true;
-            link.send(bytes.subspan(unsent_from, end - unsent_from));
-            unsent_from = end;
-            send_internal_describe(session.home(), work, link, item.statement);
-        }
-    }
-    link.send(bytes.subspan(unsent_from));
-    link.is_corked = false;
+    for (const auto& item : work.request.items)
+        send_message(session, link, item, bytes.subspan(item.offset));
     // Flush every connection, because a Sync may be queued on the others too. pump() detects write
     // errors.
     for (const auto& each : session.checkout.links) (void)each->flush();

@@ -27,14 +27,22 @@ void note_query(session_state& session, server_link& link, std::span<const std::
 /// Sends as much of a Query as has arrived.
 void send_query(session_state& session, server_link& link, const request_framing& framing,
                 std::span<const std::byte> bytes);
-/// Sends as much of a message as has arrived, with the statement's name on server connections.
-void write_renamed(session_home& home, server_link& link, const request_message& item,
-                   std::span<const std::byte> bytes);
-/// Records the effects and the expected reply of an extended message. `is_on_standby` means that
-/// the session's writes go to another connection.
-void note_message_sent(session_state& session, server_link& link, const request_message& item,
-                       bool is_on_standby);
-/// Sends the messages in client_request::items.
+
+// An extended message is recorded and written by the same two functions, whether it is part of a
+// buffered request, streamed, or sent ahead. `input` begins with as much of the message as has
+// arrived, and goes on with the messages after it.
+
+/// Records the effects and the expected replies of a message.
+void note_message(session_state& session, server_link& link, const request_message& item,
+                  std::span<const std::byte> input);
+/// Writes a message with the statement's name on server connections, and the Describe that a Parse
+/// may need.
+void write_message(session_home& home, server_link& link, const request_message& item,
+                   std::span<const std::byte> input);
+/// Sends the internal messages that must precede a message, and then records and writes it.
+void send_message(session_state& session, server_link& link, const request_message& item,
+                  std::span<const std::byte> input);
+/// Sends the messages of the current request.
 void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes);
 
 }  // namespace pgtorii::core

@@ -84,8 +84,7 @@ void track_statements(session_state& session, const routing::query_facts& text)
     }
 }
 
-bool mark_before_message(session_state& session, server_link& link, const request_message& item,
-                         std::span<const std::byte> before)
+void mark_before_message(session_state& session, server_link& link, const request_message& item)
 {
     auto& work = session.work();
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
@@ -95,14 +94,9 @@ bool mark_before_message(session_state& session, server_link& link, const reques
     if (item.type == 'E') work.progress.wants_early_replies = work.progress.has_client_flush;
     if ((item.type == 'P' || item.type == 'B' || item.type == 'D') && !is_commit)
         work.commit.note_message();
-    if (item.type != 'S' && !(item.type == 'E' && is_commit)) return false;
-
+    if (item.type != 'S' && !(item.type == 'E' && is_commit)) return;
     const auto step = next_step(session, link, item.type == 'E');
-    if (step == commit_tracker::step::none) return false;
-    link.is_corked = true;
-    link.send(before);
-    send_mark(session.home(), work, link, step);
-    return true;
+    if (step != commit_tracker::step::none) send_mark(session.home(), work, link, step);
 }
 
 bool send_marked_query(session_state& session, server_link& link, std::span<const std::byte> query)
@@ -118,12 +112,11 @@ bool send_marked_query(session_state& session, server_link& link, std::span<cons
     if (step == commit_tracker::step::none) return false;
 
     sql.remove_suffix(1);
-    link.is_corked = true;
+    const server_link::scoped_cork cork{link};
     if (!is_commit) send_as_extended(home, link, sql);
     send_mark(home, work, link, step);
     if (is_commit) send_as_extended(home, link, sql);
     internal_messages{home, link, consumer::client}.sync().send();
-    link.is_corked = false;
     (void)link.flush();  // the next read detects a failure
     return true;
 }

@@ -12,11 +12,8 @@ namespace pgtorii::core {
 /// Passes the statements that are about to run to the commit tracker.
 void track_statements(session_state& session, const routing::query_facts& text);
 
-/// Sends the transaction ID query if it must precede this extended message. In that case it first
-/// sends `before`, the preceding unsent messages, and returns true. The caller must uncork and
-/// flush the connection.
-bool mark_before_message(session_state& session, server_link& link, const request_message& item,
-                         std::span<const std::byte> before);
+/// Sends the transaction ID query if it must precede this extended message.
+void mark_before_message(session_state& session, server_link& link, const request_message& item);
 
 /// If a Query needs a mark (the transaction ID query), sends both and returns true. The text goes
 /// by the extended protocol, because a Query commits before its result is sent, and has no place

@@ -28,15 +28,10 @@ void expect_queued_messages(session_state& session, server_link& link,
                             std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    const bool is_on_standby = link.node() != session.checkout.main_node();
     record_portal(session.transaction, work, link.node());
     work.progress.await_sync();
-    for (const auto& item : work.request.items) {
-        note_message_sent(session, link, item, is_on_standby);
-        if (needs_internal_describe(item, bytes.subspan(item.offset + item.total)))
-            link.ledger.expect(protocol::expected_kind::describe_statement,
-                               work.described.add(item.statement), consumer::replay);
-    }
+    for (const auto& item : work.request.items)
+        note_message(session, link, item, bytes.subspan(item.offset));
 }
 
 }  // namespace

@@ -11,7 +11,6 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "core/session/send/effect_checks.hpp"
-#include "core/session/send/single_statement.hpp"
 #include "protocol/writer.hpp"
 
 #include <algorithm>
@@ -177,8 +176,7 @@ void send_request(session_state& session, server_link& link, const request_frami
         record_portal(transaction, work, link.node());
     if (framing.type == request_framing::kind::query) {
         send_query(session, link, framing, bytes);
-    } else if (!work.request.is_single_statement || !is_idle ||
-               !send_single_statement(session, link, bytes)) {
+    } else {
         work.portals.place(link.node());
         send_extended(session, link, bytes);
         // On the primary the rest of the request can be streamed, unless it may use portals on

@@ -244,22 +244,10 @@ bool examine_next(session_state& session, server_link& link, const request_frami
 /// Appends the request to the connection's output.
 void write_request(session_home& home, server_link& link, const queued_request& queued)
 {
-    auto rest = queued.bytes();
-    link.is_corked = true;
-    if (!queued.request.items.empty()) {
-        const auto& first = queued.request.items.front();
-        if (is_renamed(first))
-            write_renamed(home, link, first, rest.first(first.total));
-        else
-            link.send(rest.first(first.total));
-        rest = rest.subspan(first.total);
-        if (needs_internal_describe(first, rest)) {
-            home.replies.describe_statement({});
-            send_buffered(home, link);
-        }
-    }
-    link.send(rest);
-    link.is_corked = false;
+    const server_link::scoped_cork cork{link};
+    if (queued.request.items.empty()) link.send(queued.bytes());
+    for (const auto& item : queued.request.items)
+        write_message(home, link, item, queued.bytes().subspan(item.offset));
 }
 
 /// Returns false if the next request is incomplete or must wait.
