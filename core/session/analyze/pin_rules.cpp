@@ -371,7 +371,7 @@ bool review_transaction_effects(session_state& session, server_link& link, char 
                            !session.client.is_over() && !session.work().internal.is_reading() &&
                            !has_queued(session.work());
     if (can_check)
-        progress.hold_ready_for_catalog_check();
+        session.work().held.hold_for(held_replies::catalog_check);
     else if (effects.catalog.has_unknown_change())
         session.cluster().note_possible_ddl(catalog);
     return can_check;

@@ -6,7 +6,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/connections.hpp"
-#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/route.hpp"

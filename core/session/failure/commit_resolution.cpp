@@ -134,11 +134,10 @@ task<bool> complete_request(session_state& session, server_link& link,
         add_pending_reply(reply, link.ledger);
         if (!apply_replies(session, link, reply.bytes())) co_return false;
     }
-    if (session.work().progress.awaits_catalog_check()) {
-        session.work().progress.begin_catalog_check();
+    if (session.work().held.is_held_for(held_replies::catalog_check)) {
+        session.work().held.end_hold(held_replies::catalog_check);
         session.cluster().note_possible_ddl(session.client.catalog());
-        session.home().replies.ready_for_query('I');
-        session.client.send_replies();
+        send_ready(session);
     }
     co_return has_parameters;
 }

@@ -7,9 +7,9 @@
 #include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/loss.hpp"
-#include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/retryable_errors.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 
@@ -272,7 +272,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
         // has been rolled back, which must be reported before anything else runs.
         if (is_open || !tracker.unit_is_at_work()) {
             work.progress.stop_sending();
-            work.progress.has_commit_mark = false;
+            drop_marked_results(work);
             if (is_open) {
                 lose_idle_transaction(session, link);
             } else {
@@ -304,7 +304,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
         situation.may_be_committed = found.outcome == commit_outcome::unknown;
         situation.why_unknown = found.reason;
     }
-    send_results_before_error(client, session.caching, work);
+    send_marked_results(client, work);
     auto error = error_of_loss(situation, node);
     if (is_conflict) {
         error = rolled_back_error(node);
@@ -318,7 +318,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
     }
     end_lost_request(session, situation, error);
     if (was_joined) {
-        work.progress.hold_ready_for_abort();
+        work.held.hold_for(held_replies::abort);
         if (work.progress.stop_sending()) session.stream.drop_until_sync();
         co_return true;
     }

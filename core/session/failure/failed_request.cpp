@@ -6,6 +6,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
@@ -106,7 +107,7 @@ void abandon_request(session_state& session)
     work.progress.fail();
     roll_back_open_segments(session);
     work.progress.stop_sending();
-    work.progress.has_commit_mark = false;
+    drop_marked_results(work);
     session.stream.drop_until_sync();
 }
 

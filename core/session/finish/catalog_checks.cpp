@@ -4,7 +4,7 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/parts/connections.hpp"
-#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/send/effect_checks.hpp"
 #include "routing/catalog/catalog_rows.hpp"
@@ -78,7 +78,7 @@ bool report_changes(const client& client, const std::optional<routing::effect_ch
 task<> check_catalog(session_state& session, server_link* link)
 {
     auto& effects = session.effects;
-    session.work().progress.begin_catalog_check();
+    session.work().held.end_hold(held_replies::catalog_check);
     std::optional<routing::effect_check> check;
     if (link) check = co_await check_effects(session, *link);
     if (check && effects.confirm_search_path()) note_namespace(session, *check);

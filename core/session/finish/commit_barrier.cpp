@@ -2,6 +2,7 @@
 
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/canceled_waits.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/replies.hpp"
 
@@ -93,15 +94,15 @@ task<> confirm_commit(session_state& session, server_link* link)
         if (!client.is_gone) end_unconfirmed(client, work);
         co_return;
     }
-    auto replies = std::exchange(work.unconfirmed_replies, {});
     work.progress.commit_wait = {};
     if (!is_confirmed) {
         const auto error = unconfirmed_commit_error();
         client.write_log(config::message_level::log, {.message = error.message});
         client.note_error(error.sqlstate);
-        replies = with_error_for_completion(replies, error);
+        work.held.replace(with_error_for_completion(work.held.replies(), error));
     }
-    client.send(std::as_bytes(std::span{replies}));
+    work.held.end_hold(held_replies::barrier);
+    flush_held_replies(client, work);
 }
 
 }  // namespace pgtorii::core

@@ -34,7 +34,7 @@ bool refuses_transaction(client& client, const transaction& transaction)
 task<bool> abort_on_primary(session_state& session)
 {
     auto& transaction = session.transaction;
-    session.work().progress.begin_abort();
+    session.work().held.end_hold(held_replies::abort);
     // Disconnect if the state of the transaction on the primary is unknown.
     if (!co_await ensure_transaction_failed(session) || session.client.is_over()) co_return false;
     const auto* const primary = session.checkout.main_connection();
@@ -108,20 +108,20 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
     using enum request_outcome;
     if (relayed.now == relay_state::status::timed_out) co_return session_ended;
     session.client.flush();
-    auto& progress = session.work().progress;
+    const auto& held = session.work().held;
     auto* const link = relayed.link;
     bool is_lost = relayed.now == relay_state::status::link_lost;
-    if (progress.awaits_signals()) {
+    if (held.is_held_for(held_replies::signals)) {
         co_await wait_for_signals(session, is_lost ? nullptr : link);
         if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
     }
-    if (progress.awaits_catalog_check()) {
+    if (held.is_held_for(held_replies::catalog_check)) {
         co_await check_catalog(session, is_lost ? nullptr : link);
         // The request has been answered. The loss is handled later, like that of an idle
         // connection.
         if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
     }
-    if (progress.commit_wait.is_holding())
+    if (held.is_held_for(held_replies::barrier))
         co_await confirm_commit(session, is_lost ? nullptr : link);
     auto outcome = connection_lost;
     if (!is_lost)
@@ -130,11 +130,13 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
         outcome = session_ended;
     if (outcome == connection_lost && has_queued(session.work())) fail_queued(session);
     // Only the primary answers in a failed transaction.
-    if (outcome == answered && progress.awaits_abort() && has_queued(session.work())) {
+    if (outcome == answered && held.is_held_for(held_replies::abort) &&
+        has_queued(session.work())) {
         return_queued_to_input(session.client, session.work(), *link);
         drop_connection(session.client, session.checkout, session.work(), *link);
     }
-    if (outcome != session_ended && progress.awaits_abort() && !co_await abort_on_primary(session))
+    if (outcome != session_ended && held.is_held_for(held_replies::abort) &&
+        !co_await abort_on_primary(session))
         outcome = session_ended;
     co_return outcome;
 }

@@ -13,9 +13,9 @@ namespace pgtorii::core {
 /// the catalog must be checked, a commit confirmed, or the transaction aborted on the primary.
 inline bool must_wait_to_close(const session_work& work, const relay_state& relayed)
 {
-    return relayed.now != relay_state::status::done || work.progress.awaits_catalog_check() ||
-           work.progress.awaits_abort() || work.progress.awaits_signals() ||
-           work.progress.commit_wait.is_holding();
+    using enum held_replies::reason;
+    return relayed.now != relay_state::status::done ||
+           work.held.is_held_for(barrier | abort | catalog_check | signals);
 }
 /// Ends a relayed request whose last reply must wait for a server.
 runtime::task<request_outcome> wait_and_close_request(session_state& session, relay_state relayed);

@@ -1,7 +1,7 @@
 #include "core/session/finish/signal_wait.hpp"
 
 #include "core/session/parts/connections.hpp"
-#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/worker/session_census.hpp"
 
@@ -53,12 +53,14 @@ task<> wait_for_signal(session_state& session, server_link* link,
 task<> wait_for_signals(session_state& session, server_link* link)
 {
     auto& work = session.work();
-    work.progress.begin_signal_wait();
+    work.progress.forget_signals();
+    work.held.end_hold(held_replies::signals);
     runtime::deadline limit{session.client.events, event_pause};
     session.home().loop.arm(limit, signal_wait_limit);
     const auto sent = std::exchange(work.process_ids->sent, {});
     for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
-    if (work.progress.awaits_catalog_check()) co_return;  // check_catalog() sends ReadyForQuery
+    if (work.held.is_held_for(held_replies::catalog_check))
+        co_return;  // check_catalog() sends ReadyForQuery
     send_ready(session);
 }
 

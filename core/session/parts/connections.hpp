@@ -64,8 +64,8 @@ inline void send_ready(session_state& session)
 {
     add_ready(session);
     auto& work = session.work();
-    if (!work.progress.commit_wait.is_holding()) return session.client.send_replies();
-    work.unconfirmed_replies += protocol::as_text(session.home().replies.take());
+    if (!work.held.is_held_for(held_replies::barrier)) return session.client.send_replies();
+    work.held.add(protocol::as_text(session.home().replies.take()));
 }
 
 /// Closes a server connection of the session, whose portals are then lost.

@@ -10,6 +10,7 @@
 #include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/client_messages.hpp"
@@ -127,7 +128,7 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
     if (cache && cache->shared) co_await announce_writes(session, framing, true);
     const bool is_in_transaction = session.transaction.status() != 'I';
     const bool begins = work.progress.has_sent_deferred_begin;
-    work.progress.has_commit_mark = false;
+    drop_marked_results(work);
     server_link* link = nullptr;
     if (begins)
         link = co_await move_to_next_primary(session);

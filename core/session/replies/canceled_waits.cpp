@@ -1,7 +1,7 @@
 #include "core/session/replies/canceled_waits.hpp"
 
 #include "core/base/time_limits.hpp"
-#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 
@@ -57,31 +57,31 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
                          work.progress.statement_index + 1 >= work.request.facts->statements.size();
     auto next = work.progress.commit_wait;
     const bool was_holding = next.is_holding();
-    if (!was_holding) work.unconfirmed_replies.clear();
-    const auto action = next.on(
-        {.type = header.type,
-         .text = text,
-         .ends_query = reply.kind == protocol::expected_kind::query && is_last,
-         .answers_sync = reply.kind == protocol::expected_kind::sync,
-         .has_failed = work.progress.has_failed(),
-         .can_wait = !work.progress.is_open_ended() && !has_queued(work) &&
-                     work.unconfirmed_replies.size() + header.total() <= unconfirmed_bytes_max});
+    const auto action =
+        next.on({.type = header.type,
+                 .text = text,
+                 .ends_query = reply.kind == protocol::expected_kind::query && is_last,
+                 .answers_sync = reply.kind == protocol::expected_kind::sync,
+                 .has_failed = work.progress.has_failed(),
+                 .can_wait = !work.progress.is_open_ended() && !has_queued(work) &&
+                             work.held.size() + header.total() <= unconfirmed_bytes_max});
     if (!was_holding && action == commit_wait::action::pass) return false;
 
-    pass(client, session.caching, work, earlier);
+    pass(session, earlier);
     session.caching.recorded = nullptr;
     work.progress.commit_wait = next;
+    if (next.is_holding())
+        work.held.hold_for(held_replies::barrier);
+    else
+        work.held.end_hold(held_replies::barrier);
     if (action == commit_wait::action::give_up) end_unconfirmed(client, work);
-    if (action == commit_wait::action::pass) {
-        const auto held = std::exchange(work.unconfirmed_replies, {});
-        client.send(std::as_bytes(std::span{held}));
-    }
+    flush_held_replies(client, work);
     return true;
 }
 
 void end_unconfirmed(client& client, session_work& work)
 {
-    work.unconfirmed_replies = std::string{};
+    work.held.discard();
     const auto error = unconfirmed_commit_error();
     client.write_log(config::message_level::log, {.message = error.message});
     client.send_fatal(error);

@@ -4,7 +4,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/settings/setting_kinds.hpp"
 

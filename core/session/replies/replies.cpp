@@ -10,9 +10,8 @@
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/completed_statement.hpp"
-#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/interrupted_result.hpp"
-#include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
 #include "core/session/replies/session_signals.hpp"
 #include "core/session/replies/transaction_end.hpp"
@@ -70,7 +69,7 @@ bool on_notice(client& client, session_work& work, std::span<const std::byte> bo
             if (auto* const result = work.internal.result()) result->was_wait_canceled = true;
         } else {
             work.progress.commit_wait.note(commit_wait::sign::warning);
-            if (work.retry_buffer.can_retry()) release_held_replies(client, work);
+            forbid_retry(client, work);
         }
     }
     // Before a crash restart, a server warns its clients that they lose their connection. At a
@@ -154,8 +153,8 @@ bool on_application_name(client& client, const checkout& checkout, session_work&
     if (is_reset) {
         protocol::message_buffer replacement;
         replacement.parameter_status("application_name", new_name);
-        work.told_instead.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
-                                 replacement.bytes().size());
+        work.replacement.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
+                                replacement.bytes().size());
     }
     client.set_application_name(new_name);
     return !is_reset;
@@ -177,8 +176,8 @@ bool on_notification(const client& client, session_work& work, const server_link
     protocol::message_buffer replacement;
     replacement.head('A', static_cast<std::uint32_t>(body.size() + 4));
     replacement.raw(number).raw(body.subspan(number.size()));
-    work.told_instead.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
-                             replacement.bytes().size());
+    work.replacement.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
+                            replacement.bytes().size());
     return false;
 }
 
@@ -281,12 +280,12 @@ bool on_ready(session_state& session, server_link& link, char status)
     work.portals.forget_journal();
     const bool is_main = &link == session.checkout.main_connection();
     if (work.progress.has_failed_on_main() && !is_main) {
-        work.progress.hold_ready_for_abort();
+        work.held.hold_for(held_replies::abort);
         return false;
     }
     if (link.residue.has(residue::read_transaction) && !is_main) {
         if (status == 'E') {
-            work.progress.hold_ready_for_abort();
+            work.held.hold_for(held_replies::abort);
             return false;
         }
         if (transaction.is_deferred())
@@ -343,7 +342,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     }
     case 'C':
         if (!is_internal_reply) on_completed(session, link, reply, body);
-        return !is_internal_reply && work.told_instead.empty();
+        return !is_internal_reply && work.replacement.empty();
     case 'I':
         if (!is_internal_reply) on_completed(session, link, reply, {});
         return !is_internal_reply;
@@ -406,21 +405,22 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
 
 /// Forwards replies when log_backend_messages is on or notices are held. Notices must precede
 /// ReadyForQuery, after which the client reads nothing until its next request.
-void forward_and_log(client& client, cache_state& caching, session_work& work, server_link& link,
-                     std::span<const std::byte> passed, std::span<const std::byte> logged)
+void forward_and_log(session_state& session, server_link& link, std::span<const std::byte> passed,
+                     std::span<const std::byte> logged)
 {
+    auto& client = session.client;
     constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
     constexpr std::size_t ready_bytes = ready_header.size() + 1;
     const bool ends_ready = link.ledger.is_idle() && link.skip_bytes == 0 &&
                             passed.size() >= ready_bytes &&
                             protocol::as_text(passed.last(ready_bytes)).starts_with(ready_header);
-    pass(client, caching, work, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
-    log_replies(client, work, link, logged);
+    pass(session, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
+    log_replies(client, session.work(), link, logged);
     if (!ends_ready) return;
     client.is_mid_message = false;
     client.release_notices();
     client.is_mid_message = true;
-    pass(client, caching, work, passed.last(ready_bytes));
+    pass(session, passed.last(ready_bytes));
 }
 
 /// Returns true if the connection's next reply belongs to a request that is still queued.
@@ -446,7 +446,7 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         if (auto* const result = work.internal.result(); result && !result->rows.empty())
             result->rows.back().append(protocol::as_text(bytes.first(at)));
         if (link.skip_bytes == 0 && client.has_held_notices()) {
-            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(session, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at;
             client.is_mid_message = false;
             client.release_notices();
@@ -466,7 +466,7 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
                                         available - protocol::frame_header::size);
         const auto reply = link.ledger.on_message(header->type, body);
         if (reply.what == protocol::verdict::misfit) {
-            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(session, bytes.subspan(unsent_from, at - unsent_from));
             log_replies(client, work, link,
                         bytes.subspan(first, at + protocol::frame_header::size - first));
             client.log(
@@ -481,7 +481,7 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         }
         if (work.retry_buffer.can_retry() && prevents_retry(header->type) &&
             reply.what == protocol::verdict::forward)
-            release_held_replies(client, work);
+            forbid_retry(client, work);
         if (work.progress.commit_wait.is_suspected() && reply.what == protocol::verdict::forward &&
             inspect_commit_reply(session, bytes.subspan(unsent_from, at - unsent_from),
                                  bytes.subspan(at, available), reply)) [[unlikely]]
@@ -490,16 +490,16 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
                                  ? true
                                  : on_reply(session, link, header->type, body, reply);
         if (work.progress.has_commit_mark) [[unlikely]] {
-            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(session, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
             is_for_client = take_marked_reply(session, link, bytes.subspan(at, available), reply,
                                               is_for_client);
         } else if (!is_for_client) {
-            pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
+            pass(session, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
-            if (!work.told_instead.empty()) {
-                pass(client, session.caching, work, std::as_bytes(std::span{work.told_instead}));
-                work.told_instead.clear();
+            if (!work.replacement.empty()) {
+                pass(session, std::as_bytes(std::span{work.replacement}));
+                work.replacement.clear();
             }
         }
         at += available;
@@ -513,10 +513,9 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
     // Logging stays outside the loop, which runs for every row.
     if (client.settings->log_backend_messages == config::message_detail::none &&
         !client.has_held_notices())
-        pass(client, session.caching, work, bytes.subspan(unsent_from, at - unsent_from));
+        pass(session, bytes.subspan(unsent_from, at - unsent_from));
     else
-        forward_and_log(client, session.caching, work, link,
-                        bytes.subspan(unsent_from, at - unsent_from),
+        forward_and_log(session, link, bytes.subspan(unsent_from, at - unsent_from),
                         bytes.subspan(first, at - first));
     return at;
 }

@@ -64,7 +64,7 @@ void report_as_retryable(client& client, session_work& work, const protocol::err
     error.sqlstate = "40001";
     error.detail = detail;
     error.hint = hint;
-    work.tell_instead(error);
+    work.replace_reply(error);
     client.note_error(error.sqlstate);
 }
 
@@ -115,7 +115,7 @@ void report_missing_portal(client& client, const session_record& record, session
     error.message = fmt::format("portal on server {} was lost", loss.node);
     error.detail = loss.cause.empty() ? "The transaction has moved to another server connection."
                                       : fmt::format("The server reported: {}.", loss.cause);
-    work.tell_instead(error);
+    work.replace_reply(error);
     client.note_error(error.sqlstate);
 }
 

@@ -4,7 +4,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
-#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/replies/retryable_errors.hpp"
 #include "protocol/server_messages.hpp"
@@ -55,8 +55,7 @@ bool on_fatal_error(session_state& session, server_link& link, const protocol::e
         is_main ? !is_unclear : fields.sqlstate == "25P04" && !session.work().retry_buffer.is_due();
     if (ends_session && !session.work().internal.is_reading() &&
         session.transaction.is_in_request()) {
-        if (session.work().retry_buffer.can_retry())
-            release_held_replies(session.client, session.work());
+        forbid_retry(session.client, session.work());
         session.client.has_sent_fatal = true;
         session.client.note_error(fields.sqlstate.value_or(""));
         return true;
@@ -77,7 +76,7 @@ bool end_unsynchronized_session(client& client, session_work& work,
     auto error = fields.to_error();
     error.severity = "FATAL";
     error.hint = "Send Sync directly after CopyDone or CopyFail to keep the connection.";
-    work.tell_instead(error);
+    work.replace_reply(error);
     return false;
 }
 
@@ -126,7 +125,7 @@ void report_refused_signal(client& client, session_work& work, const protocol::e
 {
     const auto refusal = signal_refusal(fields.message.value_or(""));
     if (!refusal) return;
-    work.tell_instead(*refusal);
+    work.replace_reply(*refusal);
     client.note_error(refusal->sqlstate);
 }
 
@@ -140,7 +139,7 @@ void on_primary_error(client& client, const session_record& record, session_work
     if (fields.sqlstate != "34000") return;
     if (work.refuses_portal && link.status == 'E' && !work.progress.is_query()) {
         const auto refusal = failed_transaction_error();
-        work.tell_instead(refusal);
+        work.replace_reply(refusal);
         return client.note_error(refusal.sqlstate);
     }
     report_missing_portal(client, record, work, link, fields);
@@ -227,7 +226,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     if (link.ledger.may_have_ignored_syncs() && link.ledger.owes_client_results())
         return end_unsynchronized_session(session.client, work, fields);
     if (work.retry_buffer.schedule_for_error(code, fields.routine.value_or(""))) return false;
-    if (work.retry_buffer.can_retry()) release_held_replies(session.client, work);
+    forbid_retry(session.client, work);
     if (reply.kind == protocol::expected_kind::parse && !is_internal_reply) {
         const auto* const refused = work.parses.find(reply.tag);
         if (refused && *refused && (*refused)->name.empty())
@@ -282,18 +281,18 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
                                           : session.transaction.report_loss();
         if (lost) report_rollback(session.client, work, *lost);
     }
-    if (reply.kind == protocol::expected_kind::bind && work.told_instead.empty()) {
+    if (reply.kind == protocol::expected_kind::bind && work.replacement.empty()) {
         const auto* const refused = work.bound.find(reply.tag);
         if (refused && *refused) {
             const auto& statement = **refused;
-            work.told_instead = with_client_name(body, statement);
+            work.replacement = with_client_name(body, statement);
             // Prepare the statement again next time, as any other connection would.
             if (is_outdated && session.checkout.shares_connections() && !statement.is_sql &&
                 !statement.is_cut)
                 link.statements[statement.link_name()] = {};
         }
     }
-    return work.told_instead.empty();
+    return work.replacement.empty();
 }
 
 }  // namespace pgtorii::core

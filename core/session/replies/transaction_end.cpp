@@ -121,7 +121,7 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
         session.pinning.note_state("settings that cannot be replayed", link.node());
     if (work.progress.has_signaled() && session.transaction.is_in_request() &&
         !work.progress.is_open_ended()) {
-        work.progress.hold_ready_for_signals();
+        work.held.hold_for(held_replies::signals);
         return false;
     }
     return !needs_check;

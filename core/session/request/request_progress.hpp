@@ -97,34 +97,10 @@ public:
     }
     bool take_failure_on_main() { return std::exchange(has_failed_on_main_, false); }
 
-    /// The transaction has failed on a standby. ReadyForQuery waits until it is aborted on the
-    /// primary too.
-    bool awaits_abort() const { return awaits_abort_; }
-    void hold_ready_for_abort() { awaits_abort_ = true; }
-    void begin_abort()
-    {
-        always_assert(awaits_abort_);
-        awaits_abort_ = false;
-    }
-    /// ReadyForQuery waits until the server has been asked whether the catalog has changed.
-    bool awaits_catalog_check() const { return awaits_catalog_check_; }
-    void hold_ready_for_catalog_check()
-    {
-        always_assert(!is_open_ended());
-        awaits_catalog_check_ = true;
-    }
-    void begin_catalog_check()
-    {
-        always_assert(awaits_catalog_check_);
-        awaits_catalog_check_ = false;
-    }
     /// The request has canceled or terminated another session.
     bool has_signaled() const { return has_signaled_; }
     void note_signal() { has_signaled_ = true; }
-    /// ReadyForQuery waits until the request's signals have reached other sessions.
-    bool awaits_signals() const { return awaits_signals_; }
-    void hold_ready_for_signals() { awaits_signals_ = true; }
-    void begin_signal_wait() { awaits_signals_ = has_signaled_ = false; }
+    void forget_signals() { has_signaled_ = false; }
 
     core::commit_wait commit_wait;
 
@@ -158,11 +134,7 @@ private:
     bool has_pending_state_change_ = false;
     bool has_failed_ = false;
     bool has_failed_on_main_ = false;
-    // These are bit-fields, so that one instruction can test them all.
-    bool awaits_abort_ : 1 = false;
-    bool awaits_catalog_check_ : 1 = false;
-    bool has_signaled_ : 1 = false;
-    bool awaits_signals_ : 1 = false;
+    bool has_signaled_ = false;
 };
 
 }  // namespace pgtorii::core

@@ -5,41 +5,26 @@
 
 namespace pgtorii::core {
 
-namespace {
-
-/// Larger buffers are freed instead of being reused for the next request.
-constexpr std::size_t reused_buffer_bytes_max = 1024;
-
-}  // namespace
-
-void retry_buffer::clear(std::string& copy)
-{
-    copy.clear();
-    if (copy.capacity() > reused_buffer_bytes_max) copy.shrink_to_fit();
-}
-
 void retry_buffer::forget()
 {
+    // The results that a commit mark holds precede the error for a lost connection.
+    if (held_.is_held_for(held_replies::retry) && !held_.is_held_for(held_replies::commit_mark))
+        held_.discard();
+    held_.end_hold(held_replies::retry);
     stage_ = stage::none;
     was_rejected_as_write_ = false;
-    clear(messages_);
-    clear(held_);
+    messages_.clear();
+    constexpr std::size_t reused_bytes_max = 1024;
+    if (messages_.capacity() > reused_bytes_max) messages_.shrink_to_fit();
 }
 
 void retry_buffer::save_request(std::span<const std::byte> messages, bool is_on_primary)
 {
-    always_assert(held_.empty());
+    always_assert(held_.size() == 0);
+    held_.hold_for(held_replies::retry);
     messages_.assign(reinterpret_cast<const char*>(messages.data()), messages.size());
     stage_ = is_on_primary ? stage::on_primary : stage::on_standby;
     was_rejected_as_write_ = false;
-}
-
-bool retry_buffer::try_hold(std::span<const std::byte> reply)
-{
-    if (stage_ == stage::none || stage_ == stage::retrying) return false;
-    if (stage_ != stage::due)
-        held_.append(reinterpret_cast<const char*>(reply.data()), reply.size());
-    return true;
 }
 
 bool retry_buffer::schedule_for_error(std::string_view sqlstate, std::string_view routine)
@@ -63,7 +48,7 @@ std::span<const std::byte> retry_buffer::begin_retry()
 {
     always_assert(stage_ == stage::due);
     stage_ = stage::retrying;
-    clear(held_);
+    held_.clear();
     return std::as_bytes(std::span{messages_});
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/base/always_assert.hpp"
+#include "core/session/request/held_replies.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -17,29 +18,24 @@ namespace pgtorii::core {
 /// until the server is certain to serve the request.
 class retry_buffer {
 public:
+    explicit retry_buffer(held_replies& held) : held_(held) {}
+
     /// Resets the state at the end of a request.
     void forget();
     /// Saves the messages of a request, which makes it retryable.
     void save_request(std::span<const std::byte> messages, bool is_on_primary);
     bool can_retry() const { return stage_ == stage::on_standby || stage_ == stage::on_primary; }
-    /// Forbids the retry of a request on the primary that may have had effects.
-    void forbid_retry_on_primary()
-    {
-        if (stage_ == stage::on_primary) stage_ = stage::none;
-    }
-
-    /// Holds back a reply for the client. Returns false if the caller must send it at once.
-    bool try_hold(std::span<const std::byte> reply);
-    std::size_t held_bytes() const { return held_.size(); }
-    /// Passes the held replies to `send`. The request cannot be retried afterwards.
-    template <class Send>
-    void release(Send send)
+    /// Ends the hold on the replies, which the caller must flush.
+    void forbid_retry()
     {
         always_assert(can_retry());
         stage_ = stage::none;
-        if (held_.empty()) return;
-        send(std::as_bytes(std::span{held_}));
-        clear(held_);
+        held_.end_hold(held_replies::retry);
+    }
+    /// Forbids the retry of a request on the primary that may have had effects.
+    void forbid_retry_on_primary()
+    {
+        if (stage_ == stage::on_primary) forbid_retry();
     }
 
     /// Schedules a retry and returns true if the error occurred only because the server is a
@@ -69,10 +65,8 @@ private:
         retrying,
     };
 
-    static void clear(std::string& copy);
-
+    held_replies& held_;
     std::string messages_;
-    std::string held_;
     stage stage_ = stage::none;
     bool was_rejected_as_write_ = false;
 };

@@ -53,11 +53,11 @@ bool place::narrow(const place& wish)
     return wish.what == balanced;
 }
 
-void session_work::tell_instead(const protocol::pg_error& error)
+void session_work::replace_reply(const protocol::pg_error& error)
 {
     protocol::message_buffer out;
     out.error_response(error);
-    told_instead.assign(reinterpret_cast<const char*>(out.bytes().data()), out.size());
+    replacement.assign(reinterpret_cast<const char*>(out.bytes().data()), out.size());
 }
 
 void session_work::clear()
@@ -82,12 +82,12 @@ void session_work::clear()
     standby.clear();
     altering.finish(true);
     retry_buffer.forget();
+    held.clear();
     timer.clear();
     judged = nullptr;
     judged_place = {};
     long_text.reset();
-    for (auto* const text : {&query_text, &effects_text, &told_instead, &held_results,
-                             &held_completion, &refused_setting})
+    for (auto* const text : {&query_text, &effects_text, &replacement, &refused_setting})
         clear_text(*text);
     internal = {};
     prefetched.clear();

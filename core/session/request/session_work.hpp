@@ -71,7 +71,8 @@ struct session_work {
     client_request request;
     request_progress progress;
     std::unique_ptr<core::pipeline> pipeline;  ///< Null unless requests are sent ahead.
-    core::retry_buffer retry_buffer;
+    held_replies held;
+    core::retry_buffer retry_buffer{held};
     internal_replies internal;
     /// Queries that were sent ahead to the primary since the last request, and their values.
     std::vector<std::pair<std::string, std::string>> prefetched;
@@ -84,10 +85,6 @@ struct session_work {
     write_set written;
     standby_part standby;
     altered_tables::change altering;
-    // See session/replies/marked_replies.hpp.
-    std::string held_results;
-    std::string held_completion;      ///< A CommandComplete behind them.
-    std::string unconfirmed_replies;  ///< While commit_wait is holding.
     // By ledger tag.
     pending_messages<prepared_ptr> parses;
     pending_messages<prepared_ptr> executes;
@@ -127,8 +124,8 @@ struct session_work {
     std::string query_text;
     std::string effects_text;  ///< The Query's text, when its statements change the session.
 
-    std::string told_instead;  ///< Of the reply at hand.
-    void tell_instead(const protocol::pg_error& error);
+    std::string replacement;  ///< What the client receives for the current reply.
+    void replace_reply(const protocol::pg_error& error);
     /// What a server said when it ended a link that the session can do without.
     std::unique_ptr<protocol::pg_error> lost_error;
     std::size_t drained_bytes = 0;  ///< Read from links since the client has gone.

@@ -367,10 +367,8 @@ void enter_request(session_work& work)
     work.effects_text.clear();
     work.prefetched.clear();
     work.progress = {};
-    if (!work.commit.is_enabled()) return;
-    work.commit.begin_request();
-    work.held_results.clear();
-    work.held_completion.clear();
+    work.held.clear();
+    if (work.commit.is_enabled()) work.commit.begin_request();
 }
 
 void read_long_text(session_state& session, std::span<const std::byte> part)

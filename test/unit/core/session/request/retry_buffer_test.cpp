@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+using pgtorii::core::held_replies;
 using pgtorii::core::retry_buffer;
 
 namespace {
@@ -17,15 +18,17 @@ std::span<const std::byte> bytes(std::string_view text)
 
 /// Collects the replies that reach the client, directly or after being held back.
 struct reply_collector {
+    held_replies held;
     std::string received;
-    void pass(retry_buffer& retry_state, std::string_view reply)
+    void pass(std::string_view reply)
     {
-        if (!retry_state.try_hold(bytes(reply))) received += reply;
+        held.add(reply);
+        flush();
     }
-    void release(retry_buffer& retry_state)
+    void flush()
     {
-        retry_state.release([this](std::span<const std::byte> held) {
-            received.append(reinterpret_cast<const char*>(held.data()), held.size());
+        held.flush([this](std::span<const std::byte> replies) {
+            received.append(reinterpret_cast<const char*>(replies.data()), replies.size());
         });
     }
 };
@@ -34,15 +37,16 @@ struct reply_collector {
 
 TEST_CASE("Replies are held back while a request may still be retried")
 {
-    retry_buffer under_test;
     reply_collector client;
+    retry_buffer under_test{client.held};
     under_test.save_request(bytes("SELECT"), false);
-    client.pass(under_test, "notice,");
+    client.pass("notice,");
     CHECK(client.received.empty());
     SECTION("the server succeeds: all replies are sent once and in order")
     {
-        client.release(under_test);
-        client.pass(under_test, "row");
+        under_test.forbid_retry();
+        client.flush();
+        client.pass("row");
         CHECK(client.received == "notice,row");
         CHECK_FALSE(under_test.can_retry());
         CHECK_FALSE(under_test.schedule_for_error("25006"));
@@ -50,11 +54,11 @@ TEST_CASE("Replies are held back while a request may still be retried")
     SECTION("the standby refuses the request: its replies are discarded")
     {
         REQUIRE(under_test.schedule_for_error("25006"));
-        client.pass(under_test, "ready");
+        client.pass("ready");
         const auto retrying = under_test.begin_retry();
         CHECK(std::string_view{reinterpret_cast<const char*>(retrying.data()), retrying.size()} ==
               "SELECT");
-        client.pass(under_test, "row");
+        client.pass("row");
         CHECK(client.received == "row");
         CHECK(under_test.was_rejected_as_write());
     }
@@ -76,7 +80,8 @@ TEST_CASE("Replies are held back while a request may still be retried")
 
 TEST_CASE("A read on the primary is retried after a lost connection, but not after an error")
 {
-    retry_buffer under_test;
+    held_replies held;
+    retry_buffer under_test{held};
     under_test.save_request(bytes("SELECT"), true);
     CHECK_FALSE(under_test.schedule_for_error("25006"));
     SECTION("the request turns out to do more than read")
@@ -96,7 +101,8 @@ TEST_CASE("A read on the primary is retried after a lost connection, but not aft
 
 TEST_CASE("A request on a standby can be retried whatever its effects are")
 {
-    retry_buffer under_test;
+    held_replies held;
+    retry_buffer under_test{held};
     under_test.save_request(bytes("SELECT"), false);
     under_test.forbid_retry_on_primary();
     CHECK(under_test.can_retry());

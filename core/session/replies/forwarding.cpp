@@ -1,8 +1,9 @@
-#include "core/session/replies/marked_replies.hpp"
+#include "core/session/replies/forwarding.hpp"
 
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/replies/held_replies.hpp"
 #include "protocol/byte_reader.hpp"
+
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -10,13 +11,6 @@ namespace {
 
 /// The size of PostgreSQL's output buffer.
 constexpr std::size_t held_results_max = 8192;
-
-void send_results(client& client, cache_state& caching, session_work& work)
-{
-    if (work.held_results.empty()) return;
-    pass(client, caching, work, std::as_bytes(std::span{work.held_results}));
-    work.held_results.clear();
-}
 
 /// Completes the transaction ID query when its row arrives, or at any error, after which the server
 /// may skip it.
@@ -34,6 +28,18 @@ void note_mark(session_work& work, server_link& link, char type, std::span<const
 
 }  // namespace
 
+void hold_replies(client& client, session_work& work, std::string_view replies)
+{
+    if (work.retry_buffer.is_due() ||
+        (client.is_over() && work.held.is_held_for(held_replies::barrier)))
+        return;
+    work.held.add(replies);
+    // The request cannot be retried if the server sends this many bytes of notices before its
+    // result.
+    if (std::cmp_greater(work.held.size(), client.settings->repair_bytes_max))
+        forbid_retry(client, work);
+}
+
 bool take_marked_reply(session_state& session, server_link& link,
                        std::span<const std::byte> message, const protocol::step& reply,
                        bool is_for_client)
@@ -44,43 +50,58 @@ bool take_marked_reply(session_state& session, server_link& link,
     note_mark(work, link, type, message.subspan(protocol::frame_header::size), reply);
     if (reply.consumer == consumer::converted_query && (type == '1' || type == '2' || type == 'n'))
         return false;
-    const auto parameter =
-        is_for_client ? protocol::as_text(message) : std::string_view{work.told_instead};
+    const auto forwarded =
+        is_for_client ? protocol::as_text(message) : std::string_view{work.replacement};
     const bool is_end = type == 'Z' && !reply.swallowed;
-    if (parameter.empty() && !is_end) return false;
+    if (forwarded.empty() && !is_end) return false;
+    auto& held = work.held;
+    session.caching.recorded = nullptr;
 
     // A Query that writes rows is described only once it has run.
     const bool is_only_described =
-        work.held_results.starts_with('T') &&
-        protocol::peek_header(std::as_bytes(std::span{work.held_results}))->total() ==
-            work.held_results.size();
+        held.replies().starts_with('T') &&
+        protocol::peek_header(std::as_bytes(std::span{held.replies()}))->total() ==
+            held.replies().size();
     if (type == 'E' && reply.consumer == consumer::converted_query && is_only_described &&
         (routing::writes_rows(work.request.facts->first()) ||
          work.request.facts->first().has_modifying_with))
-        work.held_results.clear();
+        held.replace({});
 
     // For a Query, CommandComplete follows the commit. Notices of the commit precede it, and an
     // error replaces it.
     const bool is_query = work.progress.is_query() && !work.progress.has_embedded_query;
-    if (!is_query || type != 'N') {
-        if (!is_query || type != 'E') work.held_results += work.held_completion;
-        work.held_completion.clear();
-    }
+    if (is_query && type == 'E') held.drop_completion();
+    if (!is_query || type != 'N') held.keep_completion();
     const bool is_urgent = is_end || type == 'E' || type == 'N' ||
                            work.progress.wants_early_replies || work.progress.is_open_ended() ||
                            message.size() < header.total();
-    (type == 'C' && !is_urgent ? work.held_completion : work.held_results) += parameter;
-    work.told_instead.clear();
-    if (is_urgent || work.held_results.size() > held_results_max)
-        send_results(session.client, session.caching, work);
+    held.hold_for(held_replies::commit_mark);
+    if (type == 'C' && !is_urgent)
+        held.add_completion(forwarded);
+    else
+        hold_replies(session.client, work, forwarded);
+    work.replacement.clear();
+    if (is_urgent || held.replies().size() > held_results_max) {
+        held.end_hold(held_replies::commit_mark);
+        flush_held_replies(session.client, work);
+    }
     if (is_end) work.progress.has_commit_mark = false;
     return is_for_client;
 }
 
-void send_results_before_error(client& client, cache_state& caching, session_work& work)
+void send_marked_results(client& client, session_work& work)
 {
-    send_results(client, caching, work);
     work.progress.has_commit_mark = false;
+    work.held.drop_completion();
+    work.held.end_hold(held_replies::commit_mark);
+    flush_held_replies(client, work);
+}
+
+void drop_marked_results(session_work& work)
+{
+    if (!std::exchange(work.progress.has_commit_mark, false)) return;
+    work.held.end_hold(held_replies::commit_mark);
+    if (!work.held.holds_all()) work.held.discard();
 }
 
 }  // namespace pgtorii::core

@@ -1,0 +1,69 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+#include "core/session/replies/loss.hpp"
+#include "protocol/byte_reader.hpp"
+
+#include <cstddef>
+#include <span>
+
+// Forwards replies to the client, unless request/held_replies.hpp has a reason to hold them.
+
+namespace pgtorii::core {
+
+/// Sends the replies that no reason holds any more.
+inline void flush_held_replies(client& client, session_work& work)
+{
+    work.held.flush([&](std::span<const std::byte> held) { client.send(held); });
+}
+
+/// Ends the hold for a retry, if the request could still be retried.
+inline void forbid_retry(client& client, session_work& work)
+{
+    if (!work.retry_buffer.can_retry()) return;
+    work.retry_buffer.forbid_retry();
+    flush_held_replies(client, work);
+}
+
+/// Adds replies to the held ones, or drops them if the client will never receive them.
+void hold_replies(client& client, session_work& work, std::string_view replies);
+
+/// Sends replies to the client, or holds them.
+inline void pass(session_state& session, std::span<const std::byte> replies)
+{
+    if (session.caching.recorded) session.caching.recorded->add(replies);
+    if (session.work().held.holds_all())
+        hold_replies(session.client, session.work(), protocol::as_text(replies));
+    else
+        session.client.send(replies);
+}
+
+// A request with a mark, the transaction ID query of resolve_commits, gets its results before the
+// server commits. They are held, as they would be in the server's output buffer, so that the client
+// does not take them for an acknowledgment.
+
+/// Holds or forwards a reply that has been applied to the session. `message` is only the beginning
+/// of a long reply. Returns true if the client receives the reply, including its remainder.
+bool take_marked_reply(session_state& session, server_link& link,
+                       std::span<const std::byte> message, const protocol::step& reply,
+                       bool is_for_client);
+/// Sends the held results before an error, without the CommandComplete that it replaces.
+void send_marked_results(client& client, session_work& work);
+/// Drops the held results of a request that is given up.
+void drop_marked_results(session_work& work);
+
+/// Returns the error for a transaction that was lost with this node, or whose BEGIN was refused.
+inline protocol::pg_error take_loss_error(client& client, int node)
+{
+    return client.has_refusal() ? client.take_refusal() : rolled_back_error(node);
+}
+
+/// Replaces the current reply by the error that the transaction was lost with this node.
+inline void report_rollback(client& client, session_work& work, int node)
+{
+    const auto error = take_loss_error(client, node);
+    work.replace_reply(error);
+    client.note_error(error.sqlstate);
+}
+
+}  // namespace pgtorii::core
