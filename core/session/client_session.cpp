@@ -183,7 +183,7 @@ void client_session::signal(std::uint32_t pid, session_signal what)
     if (what == session_signal::terminate_backend) {
         // The sender may terminate these processes, so no other session must get them.
         for (auto& link : session_.checkout.links) link->residue.add(residue::late_cancel);
-        if (session_.has_work()) session_.work().use_process_ids().is_terminated = true;
+        if (session_.has_work()) session_.work().is_terminated_by_sql = true;
     }
     wake(events);
 }

@@ -165,7 +165,7 @@ task<> current_request::wait_for_connection()
     using admission = client_stream::admission;
     auto& route = result_.route;
     bool has_slot = session_.checkout.has_pool_slot_for(route.node) ||
-                    (session_.work().process_ids && take_slot_for_signal(session_, framing_));
+                    (session_.used_ids() && take_slot_for_signal(session_, framing_));
     if (!has_slot && admitted_ > admission::has_slot) {
         // The request has had its wait before it was read.
         using enum checkout::pool_slot_outcome;

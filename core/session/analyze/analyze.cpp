@@ -3,7 +3,6 @@
 #include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
-#include "core/session/analyze/process_lookups.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
@@ -117,9 +116,11 @@ bool read_single_statement(session_state& session, std::size_t length,
     return !items.empty() && items.back().type == 'S';
 }
 
-analyzed_request analyze_query(const client& client, session_record& record, session_work& work,
-                               const request_framing& framing)
+analyzed_request analyze_query(session_state& session, const request_framing& framing)
 {
+    const auto& client = session.client;
+    auto& record = session.record;
+    auto& work = session.work();
     if (!framing.is_whole) {
         work.request.facts = client.home.unreadable_facts;
         return {analyzed_request::kind::long_query};
@@ -133,7 +134,7 @@ analyzed_request analyze_query(const client& client, session_record& record, ses
         for (const auto& each : facts.statements)
             require_named_statements(client, record, work, each);
         if (facts.runs_hidden_code) require_sql_prepared_statements(record, work);
-        if (facts.uses_process_ids) look_up_for_query(client, record, work, sql);
+        if (facts.uses_process_ids) session.ids().look_up_for_query(sql);
     }
     return {analyzed_request::kind::query, sql};
 }
@@ -172,9 +173,8 @@ analyzed_request analyze_request(session_state& session, const request_framing& 
     work.request.question = nullptr;
     work.request.plain_read = nullptr;
     work.request.is_command = false;
-    return framing.type == request_framing::kind::query
-               ? analyze_query(session.client, session.record, work, framing)
-               : analyze_extended(session, framing);
+    return framing.type == request_framing::kind::query ? analyze_query(session, framing)
+                                                        : analyze_extended(session, framing);
 }
 
 std::optional<std::string_view> analyze_ahead(session_state& session,

@@ -4,7 +4,6 @@
 #include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
-#include "core/session/analyze/process_lookups.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
 
@@ -102,7 +101,7 @@ void decode_message(session_state& session, protocol::frame_header header, std::
                 item.make_extra().bound = bind_settings(
                     *item.statement, body, session.client.text_rules.ascii_safe_encoding);
             else if (item.statement->facts && item.statement->facts->uses_process_ids)
-                look_up_for_bind(session.client, session.work(), item, body);
+                session.ids().look_up_for_bind(item, body);
         }
         break;
     case 'D':

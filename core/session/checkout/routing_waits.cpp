@@ -1,7 +1,6 @@
 #include "core/session/checkout/routing_waits.hpp"
 
 #include "core/session/analyze/possible_effects.hpp"
-#include "core/session/analyze/process_lookups.hpp"
 #include "core/session/checkout/rebalancing.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
@@ -71,8 +70,8 @@ task<request_route> wait_to_route(session_state& session, request_framing& frami
         if (must_check_state(session, route)) {
             co_await check_state_for_request(session, route);
             if (has_check_failed_transaction(session)) co_return route;
-        } else if (awaits_session_lookup(work)) {
-            co_await client.wait_until([&] { return !awaits_session_lookup(work); },
+        } else if (session.awaits_session_lookup()) {
+            co_await client.wait_until([&] { return !session.awaits_session_lookup(); },
                                        {.ends_at = interruption::cancel});
         } else if (must_review_node(session)) {
             co_await review_balanced_node(session);

@@ -41,8 +41,9 @@ bool is_signal_request(const client& client, const session_work& work,
 bool take_slot_for_signal(session_state& session, const request_framing& framing)
 {
     auto& checkout = session.checkout;
-    if (checkout.has_slot() || session.transaction.is_open() || checkout.listener() ||
-        session.pinning.is_pinned() || !is_signal_request(session.client, session.work(), framing))
+    if (!session.ids().has_lookups() || checkout.has_slot() || session.transaction.is_open() ||
+        checkout.listener() || session.pinning.is_pinned() ||
+        !is_signal_request(session.client, session.work(), framing))
         return false;
     if (!checkout.try_primary_slot()) checkout.take_extra_slot();
     return checkout.has_primary_slot() || checkout.has_extra_slot();

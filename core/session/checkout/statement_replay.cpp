@@ -4,7 +4,6 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/earlier_snapshot.hpp"
-#include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -326,9 +325,9 @@ void prepare_for_message(session_state& session, server_link& link, const reques
             needs_earlier_snapshot(session.record, session.transaction, *facts))
             take_snapshot_in_request(session.home(), link);
         if (facts->uses_process_ids && item.type == 'E') {
-            send_signal_checks(session.home(), session.work(), link, item);
+            session.ids().send_checks(link, item);
         } else if (facts->uses_process_ids && item.type == 'B') {
-            if (const auto replacement = rewrite_for_bind(session, link, item))
+            if (const auto replacement = session.ids().rewrite_for_bind(link, item))
                 return replay_statement(session, link, *replacement);
         }
     }

@@ -29,7 +29,7 @@ const protocol::pg_error shutting_down_in_doubt{
 /// 08007 for an unknown outcome.
 bool is_terminated_by_sql(const session_work& work)
 {
-    return work.process_ids && work.process_ids->is_terminated && !work.commit.is_enabled();
+    return work.is_terminated_by_sql && !work.commit.is_enabled();
 }
 
 }  // namespace

@@ -27,8 +27,8 @@ task<> terminate_process(session_state& session, server_link& link, std::uint32_
     (void)co_await run_internal(session, link, sql);
 }
 
-task<> wait_for_signal(session_state& session, server_link* link,
-                       process_id_state::sent_signal sent, const runtime::deadline& limit)
+task<> wait_for_signal(session_state& session, server_link* link, session_ids::sent_signal sent,
+                       const runtime::deadline& limit)
 {
     auto& client = session.client;
     const auto& signal = sent.signal;
@@ -57,7 +57,7 @@ task<> wait_for_signals(session_state& session, server_link* link)
     work.held.end_hold(held_replies::signals);
     runtime::deadline limit{session.client.events, event_pause};
     session.home().loop.arm(limit, signal_wait_limit);
-    const auto sent = std::exchange(work.process_ids->sent, {});
+    const auto sent = session.ids().take_sent();
     for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
     if (work.held.is_held_for(held_replies::catalog_check))
         co_return;  // check_catalog() sends ReadyForQuery

@@ -8,6 +8,7 @@
 #include "core/session/parts/idle_time.hpp"
 #include "core/session/parts/pending_effects.hpp"
 #include "core/session/parts/pinning.hpp"
+#include "core/session/parts/session_ids.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
 #include "core/session/request/client_stream.hpp"
@@ -70,10 +71,24 @@ public:
             work_ = home().take_work();
     }
     /// Lets another session of the worker take that state's memory.
-    void rest_work() { home().rest(work_); }
+    void rest_work()
+    {
+        ids_.reset();
+        home().rest(work_);
+    }
+
+    /// Returns null unless a statement has used a process ID since the session was last idle.
+    session_ids* used_ids() const { return ids_.get(); }
+    session_ids& ids()
+    {
+        if (!ids_) ids_ = std::make_unique<session_ids>(client, record, checkout, work());
+        return *ids_;
+    }
+    bool awaits_session_lookup() const { return ids_ && ids_->awaits_lookup(); }
 
 private:
     std::unique_ptr<session_work> work_;
+    std::unique_ptr<session_ids> ids_;  // refers to work_
 };
 
 }  // namespace pgtorii::core

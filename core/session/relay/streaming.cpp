@@ -5,7 +5,6 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/analyze/process_lookups.hpp"
 #include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
@@ -63,9 +62,9 @@ bool forward_query(session_state& session, server_link& link, const request_fram
     work.request.facts = session.home().unreadable_facts;
     if (const auto sql = whole_query_text(bytes);
         sql && analyze(client, work, *sql)->uses_process_ids) {
-        look_up_for_query(client, session.record, work, *sql);
+        session.ids().look_up_for_query(*sql);
         work.request.question = nullptr;
-        if (awaits_session_lookup(work)) return false;
+        if (session.awaits_session_lookup()) return false;
     }
     client.log_received(bytes);
     if (session.checkout.links.size() > 1) end_request_elsewhere(session, &link);
@@ -186,7 +185,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
             work.progress.continue_in_segments(true);
             return false;
         }
-        if (work.process_ids && awaits_session_lookup(work)) return false;
+        if (session.awaits_session_lookup()) return false;
         client.log_received(buffered.first(available));
         if (work.progress.has_executed) item.reason = routing::reason::multi_statement;
         apply_message(work, item);

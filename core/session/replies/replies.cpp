@@ -13,7 +13,6 @@
 #include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/interrupted_result.hpp"
 #include "core/session/replies/server_errors.hpp"
-#include "core/session/replies/session_signals.hpp"
 #include "core/session/replies/transaction_end.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
@@ -57,11 +56,12 @@ constexpr bool prevents_retry(char type)
 }
 
 /// Returns true if the client receives the notice.
-bool on_notice(client& client, session_work& work, std::span<const std::byte> body,
-               const protocol::step& reply, bool is_internal_reply)
+bool on_notice(session_state& session, std::span<const std::byte> body, const protocol::step& reply,
+               bool is_internal_reply)
 {
     const auto notice = protocol::read_error(body);
-    if (signal_for_warning(client, work, notice, reply)) return false;
+    auto& work = session.work();
+    if (session.used_ids() && session.ids().on_notice(notice, reply)) return false;
     const bool is_internal = is_internal_reply || work.internal.is_reading();
     // Test the routine, because the message may be translated. This routine raises only warnings.
     if (notice.routine == "SyncRepWaitForLSN") {
@@ -69,7 +69,7 @@ bool on_notice(client& client, session_work& work, std::span<const std::byte> bo
             if (auto* const result = work.internal.result()) result->was_wait_canceled = true;
         } else {
             work.progress.commit_wait.note(commit_wait::sign::warning);
-            forbid_retry(client, work);
+            forbid_retry(session.client, work);
         }
     }
     // Before a crash restart, a server warns its clients that they lose their connection. At a
@@ -244,12 +244,12 @@ void on_completed(session_state& session, server_link& link, const protocol::ste
         text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
         if (facts.text_length > 0) text = text.substr(0, facts.text_length);
         apply(facts, text, facts.assignments);
-        signal_for_query(session.client, work, index, protocol::as_text(body));
+        if (session.used_ids()) session.ids().on_completion(index, protocol::as_text(body));
     } else {
         work.executes.answered(reply.tag, [&](const prepared_ptr& statement) {
             if (statement && statement->facts)
                 apply(statement->facts->first(), statement->text, statement->assignments());
-            signal_for_portal(session.client, work, statement, protocol::as_text(body));
+            if (session.used_ids()) session.ids().on_completion(statement, protocol::as_text(body));
         });
     }
 }
@@ -382,12 +382,12 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         work.executes.answered(reply.tag, [&](const prepared_ptr& executed) {
             if (!is_internal_reply && executed && executed->facts)
                 apply_assignments(session, executed->assignments());
-            signal_for_portal(session.client, work, executed, {});
+            if (session.used_ids()) session.ids().on_completion(executed, {});
         });
         return !is_internal_reply;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
-    case 'N': return on_notice(session.client, work, body, reply, is_internal_reply);
+    case 'N': return on_notice(session, body, reply, is_internal_reply);
     case 'A':
         if (auto* const listener = session.checkout.listener(); listener && listener->transfer) {
             listener->transfer->add(protocol::as_text(body));

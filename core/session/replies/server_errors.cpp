@@ -245,7 +245,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     }
     work.progress.fail();
     session.client.note_error(code);
-    if (code == "22P02" && work.process_ids) report_refused_signal(session.client, work, fields);
+    if (code == "22P02" && session.used_ids()) report_refused_signal(session.client, work, fields);
     note_failure(session.client, session.record, work, statement_of_reply(work, reply));
     session.record.tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));

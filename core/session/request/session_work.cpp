@@ -75,7 +75,6 @@ void session_work::clear()
     clear_list(needed_statements);
     unpreparable_statements.clear();
     portals.clear();
-    process_ids.reset();
     pipeline.reset();
     names.clear();
     written.clear();
@@ -95,7 +94,7 @@ void session_work::clear()
     drained_bytes = 0;
     transaction_began = {};
     deferral_limit.reset();
-    is_timeout_suspended = false;
+    is_timeout_suspended = is_terminated_by_sql = false;
 }
 
 std::string_view session_work::running_statement() const

@@ -9,7 +9,6 @@
 #include "core/session/request/internal_replies.hpp"
 #include "core/session/request/pending_messages.hpp"
 #include "core/session/request/pipeline.hpp"
-#include "core/session/request/process_id_state.hpp"
 #include "core/session/request/read_history.hpp"
 #include "core/session/request/request_progress.hpp"
 #include "core/session/request/retry_buffer.hpp"
@@ -93,12 +92,6 @@ struct session_work {
     pending_messages<prepared_ptr> described;
 
     core::portals portals;
-    std::unique_ptr<process_id_state> process_ids;  ///< Null unless a statement has used one.
-    process_id_state& use_process_ids()
-    {
-        if (!process_ids) process_ids = std::make_unique<process_id_state>();
-        return *process_ids;
-    }
 
     prepared_ptr judged;  ///< The statement of the last item, and where it may go.
     place judged_place;
@@ -111,6 +104,7 @@ struct session_work {
     clock::time_point transaction_began{};            ///< While there is one.
     std::optional<runtime::deadline> deferral_limit;  ///< Of a BEGIN, ddl_series or keepalive.
     bool is_timeout_suspended = false;                ///< See suspend_idle_timeout().
+    bool is_terminated_by_sql = false;  ///< Another session has called pg_terminate_backend().
     /// A message for a standby's portal goes to the primary to be refused: see is_still_failed().
     bool refuses_portal = false;
     /// For the query cache: the versions of the catalog and of the roles before the transaction.

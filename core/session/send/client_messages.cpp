@@ -9,7 +9,6 @@
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
-#include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -269,7 +268,7 @@ void note_execute(session_state& session, server_link& link, const request_messa
                                             std::span<const std::byte> bytes)
 {
     const auto text = protocol::as_text(bytes.subspan(protocol::frame_header::size));
-    const auto sql = rewrite_query(session, link, text.substr(0, text.find('\0')));
+    const auto sql = session.ids().rewrite_query(link, text.substr(0, text.find('\0')));
     if (!sql) return false;
     session.work().commit.give_up();
     internal_messages{session.home(), link, consumer::client}.query(*sql).send();

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/request/process_id_state.hpp"
+#include "core/session/request/process_id_rewrite.hpp"
 #include "core/session/worker/hosted_session.hpp"
 #include "core/statistics/census.hpp"
 
@@ -43,6 +43,13 @@ private:
 std::shared_ptr<census_taking> start_census(const gate_services& services,
                                             const std::function<void()>& on_complete,
                                             census_scope scope);
+
+/// A request to the worker of another session. Only the requesting worker uses this object.
+struct session_inquiry {
+    bool is_answered = false;
+    std::optional<session_process> session;  ///< Nullopt if the session has ended.
+};
+using inquiry_ptr = std::shared_ptr<const session_inquiry>;
 
 /// Asks the worker of a session to describe it, after a signal if one is given. The answer wakes
 /// the asking session with event_session_list.
