@@ -243,7 +243,7 @@ bool current_request::finish()
     if (!session_.transaction.is_open()) work.deferral_limit.reset();
     const bool goes_on = finish_request(session_.client, session_.transaction, work, result_);
     if (long_statement_ && !work.pipeline && !session_.transaction.is_in_request()) [[unlikely]]
-        release_long_statement(session_.client, session_.record, work);
+        release_long_statement(session_);
     long_statement_.reset();
     return goes_on;
 }
@@ -286,7 +286,7 @@ task<> current_request::yield()
     client.events.yield(event_server_in);
     const auto events = co_await client.next_events();
     client.note(events);
-    note_idle(client, session_.checkout, session_.idle_time, events);
+    note_idle(session_, events);
 }
 
 }  // namespace pgtorii::core

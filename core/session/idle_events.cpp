@@ -59,7 +59,7 @@ bool handle_idle_connection_loss(session_state& session, server_link& link)
     }
     // No work was in progress, so the next statement simply gets a new connection.
     if (!work.lost_error) session.cluster().request_health_check(node);
-    drop_connection(session.client, session.checkout, work, link);
+    drop_connection(session, link);
     if (is_main) session.pinning.unpin();  // nothing is left that a pin could protect
     return true;
 }
@@ -79,7 +79,7 @@ bool handle_idle_events(session_state& session)
         }
         if (is_alive) {
             if (session.checkout.balanced_node == link.node()) session.checkout.balanced_node = -1;
-            drop_connection(session.client, session.checkout, session.work(), link);
+            drop_connection(session, link);
         } else if (!handle_idle_connection_loss(session, link)) {
             return false;
         }

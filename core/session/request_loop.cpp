@@ -2,12 +2,11 @@
 
 #include "core/base/time_limits.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
+#include "core/session/checkout/follow_up.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
-#include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/current_request.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -123,8 +122,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
     if (session.effects.may_have_unknown_state() &&
         has_standby_to_check(session.transaction, session.checkout))
         return check_standbys(session);
-    if (session.transaction.is_deferred() &&
-        has_deferral_expired(client, session.transaction, session.work()))
+    if (session.transaction.is_deferred() && has_deferral_expired(session))
         return begin_between_requests(session);
     if (session.work().standby.is_idle()) leave_idle_standby(session);
     session.idle_time.begin(session.transaction.is_open());
@@ -145,12 +143,11 @@ task<bool> begin_work(session_state& session, bool& is_over)
 
     is_over = session.checkout.has_server_events() && !handle_idle_events(session);
     if (is_over) return {};
-    if (session.effects.has_unconfirmed_names() && !session.transaction.is_open() &&
-        !client.is_over()) [[unlikely]]
-        return confirm_names(session);
-    if (session.record.prepared.has_undescribed() && !session.transaction.is_open() &&
-        !client.is_over()) [[unlikely]]
-        return describe_sql_statements(session);
+    for (const auto& each : follow_ups) {
+        if (each.is_due(session) && !session.transaction.is_open() && !client.is_over())
+            [[unlikely]]
+            return each.run(session);
+    }
     if (session.checkout.listener()) [[unlikely]] {
         is_over = !deliver_notifications(client, session.checkout);
         if (is_over) return {};
@@ -193,7 +190,7 @@ void take_events(session_state& session, std::uint32_t events)
 {
     session.take_work();
     session.client.note(events);
-    note_idle(session.client, session.checkout, session.idle_time, events);
+    note_idle(session, events);
 }
 
 }  // namespace pgtorii::core

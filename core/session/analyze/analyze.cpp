@@ -217,12 +217,13 @@ const routing::query_facts_ptr& analyze(const client& client, session_work& work
     return work.request.facts;
 }
 
-void require_statements_of_query(const client& client, session_record& record, session_work& work)
+void require_statements_of_query(session_state& session)
 {
+    auto& client = session.client;
     const auto sql = whole_query_text(client.unread());
     if (!sql) return;
-    for (const auto& each : analyze(client, work, *sql)->statements)
-        require_named_statements(client, record, work, each);
+    for (const auto& each : analyze(client, session.work(), *sql)->statements)
+        require_named_statements(client, session.record, session.work(), each);
 }
 
 }  // namespace pgtorii::core

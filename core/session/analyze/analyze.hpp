@@ -47,6 +47,6 @@ bool is_command_query(const client& client);
 const routing::query_facts_ptr& analyze(const client& client, session_work& work,
                                         std::string_view sql);
 /// Records the prepared statements that a Query inside an extended request names, for replay.
-void require_statements_of_query(const client& client, session_record& record, session_work& work);
+void require_statements_of_query(session_state& session);
 
 }  // namespace pgtorii::core

@@ -29,15 +29,18 @@ std::string_view find_long_statement(std::span<const std::byte> request)
 
 }  // namespace
 
-void release_long_statement(const client& client, session_record& record, session_work& work)
+void release_long_statement(session_state& session)
 {
+    auto& record = session.record;
+    auto& work = session.work();
     const auto unnamed = record.prepared.find({});
     const auto runs_it = [&unnamed](const request_message& item) {
         return item.type == 'E' && item.statement && item.statement->id == unnamed->id;
     };
     if (!unnamed || unnamed->text.size() <= inline_analysis_bytes_max ||
         std::ranges::none_of(work.request.items, runs_it) ||
-        prepared_statements::total_size() <= request_memory::statement_text_limit(*client.settings))
+        prepared_statements::total_size() <=
+            request_memory::statement_text_limit(*session.client.settings))
         return;
     record.prepared.remove(std::string{});
     record.last_unnamed = nullptr;

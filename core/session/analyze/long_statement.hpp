@@ -22,6 +22,6 @@ analyze_long_statement(client& client, std::size_t request_bytes);
 
 /// Every client keeps the text of its unnamed statement, though drivers replace it after one use.
 /// Drops a long one that the request has run, if these texts take too much memory.
-void release_long_statement(const client& client, session_record& record, session_work& work);
+void release_long_statement(session_state& session);
 
 }  // namespace pgtorii::core

@@ -215,14 +215,16 @@ void pin_if_tracker_pinned(session_state& session)
             unpin_condition_for_unknown_function(session.client));
 }
 
-void show_read_pin(const client& client, const session_record& record, pinning& pinning)
+void show_read_pin(session_state& session)
 {
-    const char* reason = record.tracker.pinned_by();
-    if (!reason && !record.settings.is_certain()) reason = "settings that cannot be replayed";
+    auto& client = session.client;
+    const char* reason = session.record.tracker.pinned_by();
+    if (!reason && !session.record.settings.is_certain())
+        reason = "settings that cannot be replayed";
     const bool is_relevant =
         client.mode != config::pool_mode::session ||
         (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
-    pinning.list_unless_pinned(is_relevant ? reason : nullptr);
+    session.pinning.list_unless_pinned(is_relevant ? reason : nullptr);
 }
 
 void note_effects(session_state& session, server_link& link, const statement_effects& found)

@@ -22,7 +22,7 @@ pin_end unpin_condition_for_unknown_function(const client& client);
 /// statement may have run.
 void pin_if_tracker_pinned(session_state& session);
 /// Shows in SHOW POOL_PINS why the session's reads stay on the primary, for as long as they do.
-void show_read_pin(const client& client, const session_record& record, pinning& pinning);
+void show_read_pin(session_state& session);
 
 /// Records the state that a statement with these effects may leave on `link`, and pins the session
 /// for it.

@@ -58,14 +58,14 @@ std::string_view tag_of_begin(const sole_statement& begin)
     return is_start ? "START TRANSACTION" : "BEGIN";
 }
 
-void add_completion(session_home& home, session_record& record, session_work& work,
-                    std::string_view tag)
+void add_completion(session_state& session, std::string_view tag)
 {
-    auto& out = home.replies;
-    if (work.request.items.empty()) drop_unnamed_objects(record, work);
+    auto& work = session.work();
+    auto& out = session.home().replies;
+    if (work.request.items.empty()) drop_unnamed_objects(session.record, work);
     for (const auto& item : work.request.items) {
         if (item.type == 'P') {
-            record.prepared.add(item.statement);
+            session.record.prepared.add(item.statement);
             out.parse_complete();
         } else if (item.type == 'B') {
             out.bind_complete();

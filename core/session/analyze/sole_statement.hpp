@@ -27,7 +27,6 @@ std::optional<sole_statement> sole_statement_of(std::span<const std::byte> input
 bool is_certain_to_succeed(const sole_statement& statement);
 std::string_view tag_of_begin(const sole_statement& begin);
 /// Builds a server's replies to a sole statement without rows, up to CommandComplete.
-void add_completion(session_home& home, session_record& record, session_work& work,
-                    std::string_view tag);
+void add_completion(session_state& session, std::string_view tag);
 
 }  // namespace pgtorii::core

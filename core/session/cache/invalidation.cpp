@@ -182,12 +182,14 @@ task<> note_catalog_written(session_state& session)
     co_await announce(session.client, session.caching, everything);
 }
 
-void end_writes(const client& client, pending_effects& effects, cache_state& caching)
+void end_writes(session_state& session)
 {
-    const auto version = effects.shared_cache.take_version();
+    auto& client = session.client;
+    auto& caching = session.caching;
+    const auto version = session.effects.shared_cache.take_version();
     if (!caching.writes || caching.writes->is_empty()) return;
     auto* const shared = client.cluster().cache->shared.get();
-    const bool is_unannounced = effects.shared_cache.take_cluster_write() && shared &&
+    const bool is_unannounced = session.effects.shared_cache.take_cluster_write() && shared &&
                                 !caching.writes->is_announced(table_versions::name_of({}, {}));
     if (is_unannounced) invalidate_shared(*shared, {});
     if (version && shared) check_concurrent_ddl(client, *version, *shared);

@@ -15,7 +15,7 @@ void note_written(session_state& session, const routing::statement_effects& effe
 runtime::task<> note_catalog_written(session_state& session);
 /// Reports to the query cache that a transaction's writes are over, because it has ended or was
 /// lost. Must run before the client gets the result.
-void end_writes(const client& client, pending_effects& effects, cache_state& caching);
+void end_writes(session_state& session);
 
 /// Treats the writes of an abandoned connection as in progress until its server process exits,
 /// because the server may still commit them.

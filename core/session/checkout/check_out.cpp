@@ -27,14 +27,10 @@ void report_lost_connection(session_state& session, server_link& link)
     const int node = link.node();
     const protocol::pg_error lost{.sqlstate = "08006",
                                   .message = fmt::format("connection to server {} was lost", node)};
-    if (has_unmovable_state(session)) {
-        client.send_fatal(lost);
-        client.is_ending = true;
-        return;
-    }
+    if (has_unmovable_state(session)) return client.end_session(lost);
     const bool has_transaction = session.transaction.status() != 'I';
     client.refuse(has_transaction ? rolled_back_error(node) : lost);
-    drop_connection(client, session.checkout, session.work(), link);
+    drop_connection(session, link);
     if (has_transaction) lose_transaction(session);
 }
 
@@ -69,8 +65,7 @@ server_link* check_out_at_once(session_state& session, const request_framing& fr
     if (!link) return nullptr;
     link = ready_connection(session, route.node, may_reset_inline(session, framing, *link));
     if (!link || must_check_result_type(session, framing, *link)) return nullptr;
-    return is_route_outdated(session.client, session.transaction, checkout, route, *link) ? nullptr
-                                                                                          : link;
+    return is_route_outdated(session, route, *link) ? nullptr : link;
 }
 
 server_link* check_out_after_queue(session_state& session, const request_framing& framing,
@@ -109,8 +104,7 @@ task<server_link*> check_out(session_state& session, const request_framing& fram
             (void)co_await is_gone(client, session.checkout, route.node);
             continue;
         }
-        if (!is_route_outdated(client, session.transaction, session.checkout, route, *link))
-            co_return link;
+        if (!is_route_outdated(session, route, *link)) co_return link;
         route.node = -1;
     }
 }

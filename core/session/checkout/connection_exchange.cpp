@@ -1,11 +1,9 @@
 #include "core/session/checkout/connection_exchange.hpp"
 
 #include "core/session/checkout/custom_setting_names.hpp"
-#include "core/session/checkout/state_replay.hpp"
+#include "core/session/checkout/setup_steps.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
-#include "core/session/replies/internal_query.hpp"
-#include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 
 namespace pgtorii::core {
@@ -17,22 +15,10 @@ namespace {
 /// Replays the session's state, and a transaction that has run only settings, on a new connection.
 task<bool> repeat_transaction(session_state& session, server_link& link)
 {
-    auto& record = session.record;
-    bool can_continue = co_await replay_settings(session, link);
-    if (can_continue && lacks_primary_run(session.client, session.checkout, link))
-        can_continue = co_await query_primary_run(session, link);
-    if (can_continue && lacks_application_name(session.client, link) &&
-        !co_await run_internal(session, link, application_name_sql(session.client)))
-        co_return false;
-    if (can_continue) co_await define_custom_settings(session, link);
-    if (!can_continue) co_return false;
+    if (!co_await replay_session_state(session, link)) co_return false;
     if (session.transaction.status() != 'E') co_return co_await replay_transaction(session, link);
-    if (!co_await run_internal(session, link, record.tracker.modes().begin_statement(false)))
-        co_return false;
-    (void)co_await run_internal(
-        session, link,
-        "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on another connection\"");
-    co_return !link.is_broken() && link.status == 'E';
+    co_return co_await begin_failed_transaction(
+        session, link, "this transaction has failed on another connection");
 }
 
 }  // namespace
@@ -40,7 +26,6 @@ task<bool> repeat_transaction(session_state& session, server_link& link)
 task<server_link*> avoid_foreign_settings(session_state& session, server_link& link)
 {
     auto& checkout = session.checkout;
-    auto& client = session.client;
     const int node = link.node();
     // A standby holds no state of a transaction except the portals that were opened there.
     const bool is_replaceable = node != checkout.main_node()
@@ -49,7 +34,7 @@ task<server_link*> avoid_foreign_settings(session_state& session, server_link& l
                                           !must_keep_connection(session, link);
     if (is_replaceable) {
         checkout.log_foreign_settings();
-        drop_connection(client, checkout, session.work(), link);
+        drop_connection(session, link);
         co_return nullptr;
     }
     if (!has_run_only_settings(session, link)) {

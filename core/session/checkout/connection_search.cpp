@@ -85,7 +85,7 @@ void leave_former_pool(session_state& session)
             link.status == 'I' && link.ledger.is_idle() &&
             !link.residue.has(residue::unknown_state) &&
             link.node() != session.pinning.state_node())
-            drop_connection(session.client, checkout, session.work(), link);
+            drop_connection(session, link);
     }
 }
 
@@ -141,7 +141,7 @@ task<bool> begin_on_next_primary(session_state& session)
         // This worker's cluster state may still show the lost server as the primary.
         const int node = link->node();
         const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
-        drop_connection(client, session.checkout, session.work(), *link);
+        drop_connection(session, *link);
         if (!is_lost || session.home().loop.now() >= until) break;
         (void)co_await is_gone(client, session.checkout, node);
     }
@@ -259,8 +259,7 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
             ready_connection(session, route.node, true) &&
             !must_check_result_type(session, *request, *link))
             co_return link;
-        const bool is_unstarted =
-            is_unstarted_transaction(session.record, session.transaction, checkout);
+        const bool is_unstarted = is_unstarted_transaction(session);
         const auto state = co_await replay_state(session, *link);
         if (state == connection_readiness::lost && has_transaction &&
             !has_unmovable_state(session)) {
@@ -270,7 +269,7 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
         }
         if (link->residue.has(residue::late_cancel) && is_exchangeable(session, *link) &&
             !client.is_over()) {
-            drop_connection(client, checkout, session.work(), *link);
+            drop_connection(session, *link);
             continue;
         }
         if (state == connection_readiness::ready && must_reclaim_channels(session, route.node)) {
@@ -297,8 +296,7 @@ task<server_link*> check_out_connection(session_state& session, request_route& r
     for (;;) {
         auto* link = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
         if (!link) link = co_await prepare_connection(session, route, request);
-        if (!link || session.client.is_over() ||
-            !is_route_outdated(session.client, session.transaction, session.checkout, route, *link))
+        if (!link || session.client.is_over() || !is_route_outdated(session, route, *link))
             co_return link;
         route.node = -1;
     }

@@ -19,23 +19,25 @@ bool has_sent_begin(const server_link& primary)
     return primary.status != 'I' || !primary.ledger.is_idle();
 }
 
-bool is_unstarted_transaction(const session_record& record, const transaction& transaction,
-                              const checkout& checkout)
+bool is_unstarted_transaction(const session_state& session)
 {
+    auto& transaction = session.transaction;
     return transaction.is_deferred() && !transaction.has_read_elsewhere() &&
-           !record.settings.has_uncommitted() &&
-           std::ranges::none_of(checkout.links, [&transaction](const auto& link) {
+           !session.record.settings.has_uncommitted() &&
+           std::ranges::none_of(session.checkout.links, [&transaction](const auto& link) {
                return link->node() == transaction.node()
                           ? has_sent_begin(*link)
                           : link->residue.has(residue::read_transaction);
            });
 }
 
-bool has_deferral_expired(client& client, const transaction& transaction, session_work& work)
+bool has_deferral_expired(session_state& session)
 {
+    auto& client = session.client;
+    auto& work = session.work();
     if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
     const bool is_for_standby =
-        transaction.has_read_elsewhere() || transaction.expects_standby_only();
+        session.transaction.has_read_elsewhere() || session.transaction.expects_standby_only();
     const auto limit = is_for_standby ? fixed_limits.deferred_read : fixed_limits.deferred_begin;
     if (client.home.loop.now() - work.transaction_began >= limit) return true;
     client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), limit);
@@ -44,7 +46,7 @@ bool has_deferral_expired(client& client, const transaction& transaction, sessio
 
 void begin_during_read(session_state& session)
 {
-    if (!has_deferral_expired(session.client, session.transaction, session.work())) return;
+    if (!has_deferral_expired(session)) return;
     auto* const primary = session.checkout.main_connection();
     if (!primary || has_sent_begin(*primary) || !may_begin_on(session.cluster(), *primary) ||
         lacks_settings(session.record, session.checkout, *primary))

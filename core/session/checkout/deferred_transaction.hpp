@@ -9,15 +9,14 @@
 namespace pgtorii::core {
 
 /// Returns true if the transaction is deferred, and no server has run any part of it.
-bool is_unstarted_transaction(const session_record& record, const transaction& transaction,
-                              const checkout& checkout);
+bool is_unstarted_transaction(const session_state& session);
 
 /// Returns true if the BEGIN of a deferred transaction has already been sent to the primary.
 bool has_sent_begin(const server_link& primary);
 
 /// Returns true once the transaction is too old to stay deferred; until then, keeps a timer armed.
 /// The limit bounds the delay of now() and of the server's timeouts.
-bool has_deferral_expired(client& client, const transaction& transaction, session_work& work);
+bool has_deferral_expired(session_state& session);
 
 /// Sends BEGIN without waiting if the deferral expires while a standby runs a request, so that
 /// idle_session_timeout does not apply. The transaction's settings follow after the request.

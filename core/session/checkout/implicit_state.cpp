@@ -23,14 +23,13 @@ runtime::task<> rule_out_implicit_state(session_state& session, server_link& lin
     if (link.is_broken() || client.is_over()) co_return;
 
     if (code && code.value().empty()) co_return client.catalog().note_no_implicit_state(began);
-    client.send_fatal(
+    client.end_session(
         {.sqlstate = "57P01",
          .message = "terminating connection because its server connection was replaced",
          .detail =
              code
                  ? fmt::format("The code of {} may have left session state there.", code.value())
                  : "Could not find out whether a trigger or a view has left session state there."});
-    client.is_ending = true;
 }
 
 }  // namespace pgtorii::core

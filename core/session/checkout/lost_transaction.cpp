@@ -9,6 +9,7 @@
 #include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/loss.hpp"
+#include "core/session/replies/transaction_replay.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
 
@@ -20,10 +21,6 @@ using routing::statement_kind;
 using runtime::task;
 
 namespace {
-
-/// Fails a transaction, with an error that explains the reason in the server's log.
-constexpr std::string_view failing_statement =
-    "ROLLBACK TO SAVEPOINT \"pgtorii: the server that had this transaction was lost\"";
 
 /// Returns true if the request commits and has further statements. It must then fail as a whole,
 /// because an error cannot be inserted between the server's replies.
@@ -111,7 +108,7 @@ bool answer_without_server(session_state& session, const request_framing& framin
     if (is_ignored || must_report)
         client.add_error(error);
     else
-        add_completion(session.home(), session.record, work, "ROLLBACK");
+        add_completion(session, "ROLLBACK");
     if (end) transaction.end_lost();
     client.send_replies();
     skip_request(session, framing);
@@ -152,12 +149,9 @@ task<bool> replace_lost_transaction(session_state& session, request_framing& fra
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
     auto* const link = co_await check_out_connection(session, route);
     bool is_replaced = false;
-    if (link && !client.is_over()) {
-        (void)co_await run_internal(session, *link,
-                                    session.record.tracker.modes().begin_statement(false));
-        if (!link->is_broken()) (void)co_await run_internal(session, *link, failing_statement);
-        is_replaced = !link->is_broken() && link->status == 'E';
-    }
+    if (link && !client.is_over())
+        is_replaced = co_await begin_failed_transaction(
+            session, *link, "the server that had this transaction was lost");
     if (client.is_over()) co_return false;
     if (is_replaced) {
         session.record.tracker.ready('E');
@@ -166,7 +160,7 @@ task<bool> replace_lost_transaction(session_state& session, request_framing& fra
     }
     transaction.end_replacement({}, {});
     if (link) {
-        drop_connection(client, session.checkout, session.work(), *link);
+        drop_connection(session, *link);
         client.send_error(rolled_back_error(route.node));
     }
     client.send_refusal();

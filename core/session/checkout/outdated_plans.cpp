@@ -23,18 +23,18 @@ bool has_replayed_ddl(const client& client, server_link& link, clock::time_point
 
 }  // namespace
 
-bool must_discard_plans(const client& client, const checkout& checkout, const session_work& work,
-                        server_link& link)
+bool must_discard_plans(const session_state& session, server_link& link)
 {
-    const auto hidden_at = client.catalog().name_hidden_at();
-    const bool is_standby = link.node() != checkout.main_node();
+    const auto hidden_at = session.client.catalog().name_hidden_at();
+    const bool is_standby = link.node() != session.checkout.main_node();
     if (link.plan_age.is_current(hidden_at, is_standby)) [[likely]]
         return false;
     // DISCARD takes a snapshot, so it must not precede SET TRANSACTION or LOCK.
-    const bool is_allowed = link.status == 'I' || (link.status == 'T' && work.request.facts &&
-                                                   routing::needs_catalog(*work.request.facts));
+    const bool is_allowed =
+        link.status == 'I' || (link.status == 'T' && session.work().request.facts &&
+                               routing::needs_catalog(*session.work().request.facts));
     return is_allowed && (link.plan_age.is_discard_due(hidden_at, clock::now()) ||
-                          has_replayed_ddl(client, link, hidden_at));
+                          has_replayed_ddl(session.client, link, hidden_at));
 }
 
 runtime::task<bool> discard_outdated_plans(session_state& session, server_link& link)

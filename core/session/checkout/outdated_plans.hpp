@@ -9,8 +9,7 @@ namespace pgtorii::core {
 // plan would use other objects than pgtorii's analysis assumes, and than a new session would.
 
 /// Returns true if the plans of an idle connection must be discarded before the current request.
-bool must_discard_plans(const client& client, const checkout& checkout, const session_work& work,
-                        server_link& link);
+bool must_discard_plans(const session_state& session, server_link& link);
 /// Returns false if the connection is lost.
 runtime::task<bool> discard_outdated_plans(session_state& session, server_link& link);
 

@@ -95,7 +95,7 @@ void move_session(session_state& session, int to)
     // A former primary may have state of the session, whose loss must be reported.
     if (old && old != checkout.main_connection() && !checkout.shares_connections() &&
         old->node() != session.pinning.state_node())
-        drop_connection(session.client, checkout, session.work(), *old);
+        drop_connection(session, *old);
 }
 
 }  // namespace

@@ -192,7 +192,7 @@ void release_idle_connections(session_state& session)
             send_internal_query(session.home(), *link, "");
         if (next == disposal::keep || !is_quiet(*link)) return;
         if (next == disposal::close || must_retire(session.client, checkout, *link)) {
-            drop_connection(session.client, checkout, session.work(), *link);
+            drop_connection(session, *link);
             return release_idle_connections(session);
         }
         if (link->statements.size() > statement_count_max) {

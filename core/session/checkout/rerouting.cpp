@@ -113,8 +113,7 @@ bool reroute(session_state& session, request_route& route, const opening& outcom
                  .message = fmt::format("failed to create a backend {} connection", route.node)};
     }
     if (outcome.what == opening::outcome::other_defaults) {
-        client.send_fatal(error);
-        client.is_ending = true;
+        client.end_session(error);
         return false;
     }
     if (has_transaction && !has_unmovable_state(session)) {
@@ -124,8 +123,7 @@ bool reroute(session_state& session, request_route& route, const opening& outcom
     }
     if (has_transaction || checkout.is_exclusive || outcome.rejects_user()) {
         // The transaction's work was lost with its connection. A rejected user must log in again.
-        client.send_fatal(error);
-        client.is_ending = true;
+        client.end_session(error);
         return false;
     }
     if (outcome.what == opening::outcome::unreachable) {
@@ -153,7 +151,7 @@ bool handle_unusable_connection(session_state& session, request_route& route, se
     if (is_main && has_refused_state(session, link)) {
         // State left by earlier sessions may be the cause, as with temp_buffers.
         must_be_unused = !must_be_unused && link.lease_count > 1;
-        drop_connection(session.client, session.checkout, session.work(), link);
+        drop_connection(session, link);
         return must_be_unused ||
                is_served_without_setting(session.client, session.record, session.work());
     }
@@ -166,15 +164,14 @@ bool handle_unusable_connection(session_state& session, request_route& route, se
         // Temporary tables, locks and similar state are lost. On another connection the client
         // would continue without noticing that.
         if (session.work().lost_error) failed.error = *session.work().lost_error;
-        session.client.send_fatal(failed.error);
-        session.client.is_ending = true;
+        session.client.end_session(failed.error);
         return false;
     }
     if (is_main && session.transaction.status() != 'I') {
         drop_at_checkout(session, link);
         return true;  // the caller restarts the transaction elsewhere, or fails it
     }
-    drop_connection(session.client, session.checkout, session.work(), link);
+    drop_connection(session, link);
     return reroute(session, route, failed);
 }
 
@@ -188,7 +185,7 @@ bool handle_failed_reclaim(session_state& session, request_route& route, server_
     if (!is_refused)
         return handle_unusable_connection(session, route, link, connection_readiness::lost,
                                           must_be_unused);
-    drop_connection(session.client, session.checkout, session.work(), link);
+    drop_connection(session, link);
     report_server_error(session.client, *error);
     return false;
 }

@@ -114,10 +114,9 @@ task<request_outcome> refuse_after_routing_wait(session_state& session,
     // The role was dropped. End the session as role_check_period soon would, instead of blaming its
     // statement.
     if (client.settings->role_check_period.count() > 0 && is_role_dropped(client, error)) {
-        client.send_fatal({.sqlstate = "57P01",
-                           .message = "terminating connection due to administrator command",
-                           .detail = "The role of the session has been dropped."});
-        client.is_ending = true;
+        client.end_session({.sqlstate = "57P01",
+                            .message = "terminating connection due to administrator command",
+                            .detail = "The role of the session has been dropped."});
         co_return co_await fail_if_canceled(session, framing);
     }
     client.refuse(error);

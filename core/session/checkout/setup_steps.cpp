@@ -47,6 +47,7 @@ enum class setup_step : std::uint8_t {
     settings,
     application_name,
     custom_settings,
+    // The steps above give a connection the state that outlasts transactions.
     foreign_statements,
     deferred_begin,
     snapshot,
@@ -68,14 +69,13 @@ bool is_left_in_transaction(const transaction& transaction, const checkout& chec
 /// Returns true if a standby's connection can serve the request as it is. A standby rejects
 /// SERIALIZABLE. With REPEATABLE READ, a transaction or request that continues elsewhere would see
 /// two snapshots.
-bool is_standby_ready(const session_record& record, const transaction& transaction,
-                      const session_work& work, const server_link& link)
+bool is_standby_ready(const session_state& session, const server_link& link)
 {
-    if (transaction.status() != 'I') {
+    if (session.transaction.status() != 'I') {
         return link.residue.has(residue::read_transaction) &&
-               link.transaction_settings == record.settings.transaction_change_count();
+               link.transaction_settings == session.record.settings.transaction_change_count();
     }
-    if (link.isolation == link_isolation::repeatable_read) return work.request.has_end;
+    if (link.isolation == link_isolation::repeatable_read) return session.work().request.has_end;
     return link.isolation == link_isolation::read_committed;
 }
 
@@ -108,7 +108,7 @@ task<bool> join_standby(session_state& session, server_link& link)
         (session.transaction.status() != 'I' && may_join_transaction(session.record.tracker, link));
     // A setting that fails on the standby keeps the rest of the transaction on the primary.
     if (joins && !co_await replay_transaction(session, link)) co_return false;
-    co_return is_standby_ready(session.record, session.transaction, session.work(), link);
+    co_return is_standby_ready(session, link);
 }
 
 bool lacks_custom_settings(session_state& session, const server_link& link)
@@ -140,8 +140,7 @@ std::vector<std::string> visible_statements(session_state& session, server_link&
                       exposes_foreign_settings(session, link));
     case setup_step::stale_transaction:
         return due_if(is_left_in_transaction(transaction, checkout, link));
-    case setup_step::outdated_plans:
-        return due_if(must_discard_plans(client, checkout, work, link));
+    case setup_step::outdated_plans: return due_if(must_discard_plans(session, link));
     case setup_step::primary_identity:  // A Query that only reads commits nothing.
         return due_if(lacks_primary_run(client, checkout, link) &&
                       !(work.request.plain_read && work.request.items.empty() &&
@@ -161,8 +160,7 @@ std::vector<std::string> visible_statements(session_state& session, server_link&
     case setup_step::snapshot:
         return due_if(must_take_snapshot(session) && link.node() == checkout.main_node());
     case setup_step::standby_part:
-        return due_if(link.node() != checkout.main_node() &&
-                      !is_standby_ready(record, transaction, work, link));
+        return due_if(link.node() != checkout.main_node() && !is_standby_ready(session, link));
     case setup_step::channels: return due_if(must_reclaim_channels(session, link.node()));
     case setup_step::prepared_statements:
         return due_if(!work.needed_statements.empty() && lacks_statements(record, work, link));
@@ -262,6 +260,16 @@ bool is_ready_for_pipelining(session_state& session, server_link& link)
 {
     return std::ranges::none_of(
         all_steps, [&](setup_step step) { return blocks_pipeline(step, session, link); });
+}
+
+task<bool> replay_session_state(session_state& session, server_link& link)
+{
+    for (const auto step : all_steps) {
+        if (step == setup_step::foreign_statements) break;
+        if (when_due(step, session, link) != due::never && !co_await run_step(step, session, link))
+            co_return false;
+    }
+    co_return true;
 }
 
 task<connection_readiness> replay_state(session_state& session, server_link& link)

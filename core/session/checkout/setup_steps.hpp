@@ -17,6 +17,9 @@ server_link* ready_connection(session_state& session, int node, bool resets_inli
 /// Returns true if the analyzed request may follow others on `link` without awaiting their replies.
 bool is_ready_for_pipelining(session_state& session, server_link& link);
 
+/// Runs the steps that must precede BEGIN on an idle connection. Returns false if one fails.
+runtime::task<bool> replay_session_state(session_state& session, server_link& link);
+
 /// `not_shareable`: the server works, but it cannot join the session's transaction.
 enum class connection_readiness : std::uint8_t { ready, not_shareable, lost };
 

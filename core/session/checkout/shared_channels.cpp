@@ -64,8 +64,7 @@ void terminate_listener(client& client, bool has_overflowed)
     client.write_log(
         config::message_level::log,
         {.message = error.message, .detail = error.detail, .sqlstate = error.sqlstate});
-    client.send_fatal(error);
-    client.is_ending = true;
+    client.end_session(error);
 }
 
 void replace_subscription(const client& client, listener_state& listener, subscription_ptr next)
@@ -126,7 +125,7 @@ task<bool> switch_to_subscription(session_state& session, listener_state& listen
     if (!is_shared) send_notifications(client, received->after_marker());
     if (received->has_gap() || (!is_shared && !is_clean))
         terminate_listener(client, received->has_gap());
-    if (!is_clean) drop_connection(client, session.checkout, session.work(), link);
+    if (!is_clean) drop_connection(session, link);
     co_return is_shared;
 }
 

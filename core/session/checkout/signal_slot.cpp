@@ -52,8 +52,7 @@ bool take_slot_for_signal(session_state& session, const request_framing& framing
 void release_signal_slot(session_state& session)
 {
     auto& checkout = session.checkout;
-    while (!checkout.links.empty())
-        drop_connection(session.client, checkout, session.work(), *checkout.links.back());
+    while (!checkout.links.empty()) drop_connection(session, *checkout.links.back());
     session.pinning.unpin();
     checkout.release_pool_slots();
 }

@@ -297,15 +297,13 @@ task<> check_standby(session_state& session, server_link& link)
         co_await discover_custom_settings(session, link);
         co_return session.pinning.request_check();
     }
-    if (!routing::is_unlikely(link.residue.uncertainty()) && !session.client.is_over()) {
-        session.client.send_fatal(
+    if (!routing::is_unlikely(link.residue.uncertainty()) && !session.client.is_over())
+        session.client.end_session(
             {.sqlstate = "57P01",
              .message =
                  fmt::format("could not read the session's state from server {}", link.node()),
              .detail = "A function that ran on that server may have changed settings."});
-        session.client.is_ending = true;
-    }
-    drop_connection(session.client, session.checkout, session.work(), link);
+    drop_connection(session, link);
 }
 
 /// Applies the result of a state check on the primary, for a session that keeps its connection.
@@ -354,7 +352,7 @@ task<> check_suspected_state(session_state& session)
     else if (co_await replay_settings(session, *link))
         found = co_await check_all_state(session, *link);
     co_await apply_primary_result(session, *link, found);
-    show_read_pin(session.client, session.record, session.pinning);
+    show_read_pin(session);
     confirm_recorded_state(session);
 }
 
@@ -519,7 +517,7 @@ task<> check_state_for_request(session_state& session, const request_route& rout
     if (session.client.is_over()) co_return;
     if (wants_primary_checked(session, route))
         co_await check_primary(session, *checkout.main_connection());
-    show_read_pin(session.client, session.record, session.pinning);
+    show_read_pin(session);
     confirm_recorded_state(session);
 }
 

@@ -86,11 +86,11 @@ bool may_fail_in_request(session_state& session, const prepared_statement& state
 
 /// Prepares a statement under the client's name for it. With `is_guarded`, a savepoint keeps a
 /// failure from aborting the open transaction.
-void prepare_by_name(session_home& home, session_record& record, const transaction& transaction,
-                     server_link& link, const prepared_statement& wanted, bool is_guarded)
+void prepare_by_name(session_state& session, server_link& link, const prepared_statement& wanted,
+                     bool is_guarded)
 {
-    const auto switching = settings_switch_for(record, transaction, link, wanted);
-    internal_messages out{home, link};
+    const auto switching = settings_switch_for(session.record, session.transaction, link, wanted);
+    internal_messages out{session.home(), link};
     if (is_guarded) out.run("SAVEPOINT pgtorii");
     add_preparation(out, wanted, switching);
     if (is_guarded) out.run("RELEASE pgtorii");
@@ -184,8 +184,7 @@ task<bool> prepare_missing(session_state& session, server_link& link)
         // client's transaction.
         const bool is_run = is_execute && each->name == facts->first().name;
         const bool is_guarded = link.status == 'T' && !is_run;
-        prepare_by_name(session.home(), session.record, session.transaction, link, *each,
-                        is_guarded);
+        prepare_by_name(session, link, *each, is_guarded);
         const auto prepared = co_await finish_internal(session, link);
         if (client.is_over() || link.is_broken()) co_return true;
         if (prepared) {

@@ -81,9 +81,9 @@ prepared_statement placeholder_for(session_record& record, const prepared_statem
 
 /// Prepares the missing statements that a message names in SQL. They are sent just before the
 /// message in the same request, so no wait is needed. The client receives any error.
-void replay_named(session_home& home, session_record& record, const transaction& transaction,
-                  server_link& link, const request_message& item)
+void replay_named(session_state& session, server_link& link, const request_message& item)
 {
+    auto& record = session.record;
     if (!names_statements(item)) return;
     const bool are_listed =
         item.statement->facts && item.statement->facts->first().lists_statements;
@@ -92,8 +92,7 @@ void replay_named(session_home& home, session_record& record, const transaction&
     const bool runs_them = item.statement->is_sql || !needs_only_name(*item.statement->facts);
     for (const auto& each : needed) {
         if (!replays_all && !lacks_statement(record, link, *each, each->name)) continue;
-        replay_in_request(home, record, transaction, link,
-                          runs_them ? *each : placeholder_for(record, *each));
+        replay_in_request(session, link, runs_them ? *each : placeholder_for(record, *each));
     }
 }
 
@@ -259,28 +258,28 @@ void add_preparation(internal_messages& out, const prepared_statement& wanted,
     out.run_each(switching.restore);
 }
 
-void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
-                       server_link& link, const prepared_statement& wanted)
+void replay_in_request(session_state& session, server_link& link, const prepared_statement& wanted)
 {
-    internal_messages out{home, link};
+    internal_messages out{session.home(), link};
     out.drop_statement(wanted.name).to(consumer::replay);
-    add_preparation(out, wanted, settings_switch_for(record, transaction, link, wanted));
+    add_preparation(out, wanted,
+                    settings_switch_for(session.record, session.transaction, link, wanted));
     out.send();
     link.statements[wanted.name] = placed_statement::replayed(wanted);
     link.note_brought(wanted.name);
 }
 
-void close_stale_names(session_home& home, const session_record& record, const session_work& work,
-                       server_link& link)
+void close_stale_names(session_state& session, server_link& link)
 {
     bool is_closed = false;
-    for (const auto& each : work.request.facts->statements) {
+    for (const auto& each : session.work().request.facts->statements) {
         if (!names_prepared_statement(each.kind)) continue;
-        if (record.prepared.find(each.name) || !link.statements.contains(each.name)) continue;
-        internal_messages{home, link}.drop_statement(each.name).send();
+        if (session.record.prepared.find(each.name) || !link.statements.contains(each.name))
+            continue;
+        internal_messages{session.home(), link}.drop_statement(each.name).send();
         is_closed = true;
     }
-    if (is_closed) internal_messages{home, link}.sync().send();
+    if (is_closed) internal_messages{session.home(), link}.sync().send();
 }
 
 void close_dropped_statements(session_home& home, const session_record& record, server_link& link,
@@ -313,8 +312,7 @@ void prepare_for_message(session_state& session, server_link& link, const reques
                 internal_messages{session.home(), link}.drop_statement(name).send();
             }
         }
-        if (names_statements(item))
-            replay_named(session.home(), session.record, session.transaction, link, item);
+        if (names_statements(item)) replay_named(session, link, item);
         if (item.type == 'E' && session.transaction.has_unreported_loss() &&
             commits(facts->first()) && !session.record.tracker.unit_ends_transaction()) {
             // After this error the server skips the COMMIT and the rest of its request.

@@ -37,11 +37,9 @@ void add_preparation(internal_messages& out, const prepared_statement& wanted,
                      const settings_switch& switching);
 
 /// Prepares a statement on `link` in the middle of a request.
-void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
-                       server_link& link, const prepared_statement& wanted);
+void replay_in_request(session_state& session, server_link& link, const prepared_statement& wanted);
 /// Closes the statements on `link` whose names a Query uses but the session does not know.
-void close_stale_names(session_home& home, const session_record& record, const session_work& work,
-                       server_link& link);
+void close_stale_names(session_state& session, server_link& link);
 /// Closes the statements that the session has dropped, before a request. The Close messages join an
 /// extended request; before a Query they need their own Sync.
 void close_dropped_statements(session_home& home, const session_record& record, server_link& link,

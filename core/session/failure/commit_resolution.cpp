@@ -154,8 +154,7 @@ task<commit_finding> resolve_on_primary(session_state& session, primary_run befo
         if (!co_await checkout.wait_for_primary(clock::time_point::max())) break;
         // A new connection has no role or setting of any session.
         const int node = session.cluster().view->primary;
-        if (auto* const old = checkout.connection_to(node))
-            drop_connection(client, checkout, session.work(), *old);
+        if (auto* const old = checkout.connection_to(node)) drop_connection(session, *old);
         (void)co_await checkout.obtain(node, true, true);
         auto* const link = checkout.connection_to(node);
         if (!link) {
@@ -172,7 +171,7 @@ task<commit_finding> resolve_on_primary(session_state& session, primary_run befo
             !co_await complete_request(session, *link, pending_replies))
             client.is_gone = true;
         checkout.cancel(*link);  // a wait for standbys would continue after the close
-        drop_connection(client, checkout, session.work(), *link);
+        drop_connection(session, *link);
     }
     client.wants_cancel = false;
     if (found.outcome == commit_outcome::in_progress) found.outcome = commit_outcome::unknown;

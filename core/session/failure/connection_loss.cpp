@@ -34,7 +34,7 @@ void forget_transaction(session_state& session)
             roll_back_on_standby(session.home(), *each);
     }
     session.transaction.forget();
-    end_writes(session.client, session.effects, session.caching);
+    end_writes(session);
     if (!session.pinning.is_permanent()) session.pinning.unpin();
 }
 
@@ -55,21 +55,17 @@ task<bool> fail_transaction(session_state& session)
         primary->residue.add(residue::broken);
         co_return false;
     }
-    // This raises an ordinary error without side effects, which explains the reason in the server's
-    // log.
-    co_await run_internal(session, *primary,
-                          "ROLLBACK TO SAVEPOINT \"pgtorii: a read on a standby has failed\"");
-    co_return primary->transport.is_open() && !primary->is_broken() && primary->status == 'E';
+    co_return co_await provoke_error(session, *primary, "a read on a standby has failed") &&
+        primary->transport.is_open();
 }
 
 /// Returns true if the client has received all replies and expects none, so that an error would be
 /// unsolicited.
-bool is_answered_already(const client& client, const client_stream& stream,
-                         const session_work& work, const server_link& link)
+bool is_answered_already(const session_state& session, const server_link& link)
 {
-    return work.progress.is_open_ended() && stream.streaming_bytes() == 0 &&
+    return session.work().progress.is_open_ended() && session.stream.streaming_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.ledger.is_settled() &&
-           client.input.bytes().empty() && !client.socket.is_readable();
+           session.client.input.bytes().empty() && !session.client.socket.is_readable();
 }
 
 /// Sends the client the result of a request whose connection is lost, without ReadyForQuery.
@@ -151,14 +147,13 @@ bool ends_for_new_primary(session_state& session, int node)
     if (former < 0 || node < 0 || node == former || node != session.checkout.main_node() ||
         !has_unmovable_state(session)) [[likely]]
         return false;
-    session.client.send_fatal(
+    session.client.end_session(
         {.sqlstate = "57P01",
          .message = "terminating connection because another server has become the primary",
          .detail = fmt::format(
              "Session state (temporary tables, LISTEN, prepared statements, advisory locks) was on "
              "server {}.",
              former)});
-    session.client.is_ending = true;
     return true;
 }
 
@@ -173,7 +168,7 @@ void lose_idle_transaction(session_state& session, server_link& link)
     const int node = link.node();
     const bool moves = may_move_transaction(session) && !link.ledger.is_skipping() &&
                        !session.record.tracker.unit_is_at_work();
-    drop_connection(session.client, session.checkout, session.work(), link);
+    drop_connection(session, link);
     if (moves)
         displace_transaction(session, node);
     else
@@ -196,7 +191,7 @@ task<bool> ensure_transaction_failed(session_state& session)
     if (session.client.is_over() || session.transaction.status() == 'I' ||
         has_unmovable_state(session) || !primary || !primary->is_broken())
         co_return false;
-    drop_connection(session.client, session.checkout, session.work(), *primary);
+    drop_connection(session, *primary);
     lose_transaction(session);
     co_return true;
 }
@@ -267,7 +262,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
     // The last statement may have committed, and the session's later reads must see it.
     if (is_main && transaction.take_write()) session.causal.publish(work.written);
     const auto state_lost = state_lost_error(session.checkout, session.pinning, node);
-    if (!ends && is_answered_already(client, session.stream, work, link)) {
+    if (!ends && is_answered_already(session, link)) {
         // The loss of a transaction block is reported at the next statement. Work outside a block
         // has been rolled back, which must be reported before anything else runs.
         if (is_open || !tracker.unit_is_at_work()) {
@@ -276,20 +271,18 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
             if (is_open) {
                 lose_idle_transaction(session, link);
             } else {
-                drop_connection(client, session.checkout, work, link);
+                drop_connection(session, link);
                 forget_transaction(session);
             }
             co_return true;
         }
         co_await client.wait_until(
-            [&] {
-                return client.is_gone || !is_answered_already(client, session.stream, work, link);
-            },
+            [&] { return client.is_gone || !is_answered_already(session, link); },
             {.ends_at = interruption::termination});
         if (client.is_over()) co_return false;
     }
     lost_commit lost{link, lost_at};
-    drop_connection(client, session.checkout, work, link);
+    drop_connection(session, link);
     if (is_cut) co_return false;  // an error cannot follow a partly forwarded message
     if (is_main && tracker.unit_may_commit() && work.commit.is_enabled() &&
         !work.progress.has_failed()) {

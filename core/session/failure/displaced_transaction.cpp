@@ -29,7 +29,7 @@ void drop_at_checkout(session_state& session, server_link& link)
 {
     if (session.transaction.status() != 'I' && !may_move_transaction(session))
         session.work().reads.note_effect();
-    drop_connection(session.client, session.checkout, session.work(), link);
+    drop_connection(session, link);
 }
 
 void displace_transaction(session_state& session, int node)

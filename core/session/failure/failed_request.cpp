@@ -89,11 +89,9 @@ void roll_back_open_segments(session_state& session)
         return;
     }
     if (const auto* const primary = session.checkout.main_connection();
-        primary && primary->ledger.awaits_sync() && has_unmovable_state(session)) {
-        session.client.send_fatal(
+        primary && primary->ledger.awaits_sync() && has_unmovable_state(session))
+        session.client.end_session(
             state_lost_error(session.checkout, session.pinning, primary->node()));
-        session.client.is_ending = true;
-    }
     std::erase_if(session.checkout.links,
                   [](const auto& each) { return each->ledger.awaits_sync(); });
     session.record.settings.rolled_back();
@@ -164,7 +162,7 @@ request_outcome refuse_request(session_state& session, const request_framing& fr
     bool is_over = is_session_over(session);
     if (!is_over && session.transaction.status() == 'I') {
         // The request's writes may already be announced in memcached.
-        end_writes(client, session.effects, session.caching);
+        end_writes(session);
         is_over = !answer_refusal(session, framing, client.unread());
     } else {
         client.send_refusal();

@@ -122,7 +122,7 @@ bool acknowledge_begin(session_state& session, const request_framing& framing,
     if (!statement || statement->facts->first().kind != routing::statement_kind::begin ||
         !is_certain_to_succeed(*statement))
         return false;
-    add_completion(session.home(), session.record, session.work(), tag_of_begin(*statement));
+    add_completion(session, tag_of_begin(*statement));
     session.client.send_replies();
     return true;
 }
@@ -144,8 +144,7 @@ void end_for_refused_query(session_state& session, const request_framing& framin
     if (session.stream.has_inserted_sync() && !rest.empty() && rest.front() == std::byte{'S'})
         rest = rest.subspan(protocol::frame_header::size);
     if (rest.empty() || rest.front() != std::byte{'Q'}) return;
-    client.send_fatal(client.take_refusal());
-    client.is_ending = true;
+    client.end_session(client.take_refusal());
 }
 
 bool answer_refusal(session_state& session, const request_framing& framing,
@@ -169,10 +168,7 @@ bool answer_refusal(session_state& session, const request_framing& framing,
     }
     // Without a refusal, the client has received an error that a server would have raised too.
     const bool ends = client.has_refusal() && (block || work.is_needed() || !framing.is_whole);
-    if (ends) {
-        client.send_fatal(client.take_refusal());
-        client.is_ending = true;
-    }
+    if (ends) client.end_session(client.take_refusal());
     client.send_refusal();
     return !ends;
 }

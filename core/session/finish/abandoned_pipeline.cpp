@@ -31,7 +31,7 @@ runtime::task<> abort_queued(session_state& session, server_link& link)
     link.transport.close();
     if (cancels && !session.checkout.is_dead(link)) session.checkout.cancel_now(link);
     co_await session.checkout.wait_for_cancels(link);
-    drop_connection(client, session.checkout, session.work(), link);
+    drop_connection(session, link);
 }
 
 }  // namespace

@@ -97,7 +97,7 @@ task<> check_catalog(session_state& session, server_link* link)
         tables.add(check->temporary_names, temporary_tables::kind::unknown);
     }
     if (has_changed) co_await note_catalog_written(session);
-    end_writes(session.client, effects, session.caching);
+    end_writes(session);
     send_ready(session);
 }
 

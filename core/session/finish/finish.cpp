@@ -56,8 +56,7 @@ bool end_current_request(session_state& session)
     if (refuses_transaction(session.client, session.transaction) ||
         refuses_statements(session.client, session.record))
         return false;
-    if (session.work().retry_buffer.was_rejected_as_write())
-        remember_refusal(session.client, session.record, session.work());
+    if (session.work().retry_buffer.was_rejected_as_write()) remember_refusal(session);
     session.work().retry_buffer.forget();
     return !is_session_over(session) && !session.client.has_sent_fatal;
 }
@@ -133,7 +132,7 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
     if (outcome == answered && held.is_held_for(held_replies::abort) &&
         has_queued(session.work())) {
         return_queued_to_input(session.client, session.work(), *link);
-        drop_connection(session.client, session.checkout, session.work(), *link);
+        drop_connection(session, *link);
     }
     if (outcome != session_ended && held.is_held_for(held_replies::abort) &&
         !co_await abort_on_primary(session))
@@ -145,8 +144,7 @@ request_outcome close_request(session_state& session, server_link* link)
 {
     if (!end_current_request(session)) return request_outcome::session_ended;
     if (!link) return request_outcome::answered;
-    if (session.caching.recorded)
-        store_recorded_result(session.client, session.caching, session.work(), *link);
+    if (session.caching.recorded) store_recorded_result(session, *link);
     if (!session.checkout.shares_connections() || session.transaction.status() != 'I' ||
         session.pinning.is_pinned())
         link->last_statement = session.work().running_statement();

@@ -317,10 +317,11 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     return std::string{routing::text_of(refusal)};
 }
 
-void store_recorded_result(const client& client, cache_state& caching, const session_work& work,
-                           const server_link& link)
+void store_recorded_result(session_state& session, const server_link& link)
 {
-    const auto recorded = std::exchange(caching.recorded, nullptr);
+    auto& client = session.client;
+    auto& work = session.work();
+    const auto recorded = std::exchange(session.caching.recorded, nullptr);
     const bool is_storable = recorded && recorded->node() == link.node() &&
                              !recorded->awaited_ticket && link.cache_version != 0;
     if (!is_storable || work.progress.has_failed()) return;

@@ -23,8 +23,7 @@ bool awaits_replay(const cache_state& caching);
 /// tables of the read. Otherwise the result is not cached.
 runtime::task<> wait_for_replay(client& client, cache_state& caching, session_work& work);
 /// Caches the recorded answer of a completed request, if `link` is to the expected node.
-void store_recorded_result(const client& client, cache_state& caching, const session_work& work,
-                           const server_link& link);
+void store_recorded_result(session_state& session, const server_link& link);
 /// Returns why a query's result does or does not come from the cache, for EXPLAIN (ROUTE).
 std::string explain_caching(session_state& session, const routing::query_facts_ptr& facts,
                             std::string_view sql);

@@ -47,7 +47,7 @@ void answer_transaction_control(session_state& session, server_link& primary,
     session.record.tracker.sent(*statement.facts, *client.rules());
     complete_without_server(session, primary, statement.facts->first(), tag, status);
 
-    add_completion(session.home(), session.record, work, tag);
+    add_completion(session, tag);
     send_ready(session);
     client.input.consume(framing.bytes);
 }
@@ -170,7 +170,7 @@ void route_deferred(session_state& session, const request_framing& framing, requ
         is_single && !routing::begins_or_ends(work.request.facts->first()) &&
         route.node == session.cluster().view->primary &&
         std::cmp_less_equal(framing.bytes, session.client.settings->repair_bytes_max) &&
-        is_unstarted_transaction(session.record, session.transaction, session.checkout);
+        is_unstarted_transaction(session);
 }
 
 }  // namespace pgtorii::core

@@ -238,6 +238,12 @@ public:
     }
     /// Sends a FATAL error, after which the session ends.
     void send_fatal(const protocol::pg_error& error);
+    /// The same for a caller that cannot end the session by its result.
+    void end_session(const protocol::pg_error& error)
+    {
+        send_fatal(error);
+        is_ending = true;
+    }
     error_code check_message(protocol::frame_header header) const
     {
         return check_message_size(header, settings->message_size_max);

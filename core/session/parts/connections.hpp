@@ -43,12 +43,12 @@ inline server_link* joined_connection(const checkout& checkout)
 }
 
 /// Rolls back a standby's part of the transaction. The standby joins again at the next read.
-inline void leave_standby(session_home& home, const checkout& checkout, session_work& work)
+inline void leave_standby(session_state& session)
 {
-    auto* const standby = joined_connection(checkout);
+    auto* const standby = joined_connection(session.checkout);
     if (!standby || standby->ledger.awaits_sync()) return;
-    roll_back_on_standby(home, *standby);
-    work.portals.lose({.node = standby->node()});
+    roll_back_on_standby(session.home(), *standby);
+    session.work().portals.lose({.node = standby->node()});
 }
 
 /// Builds the ReadyForQuery that ends a request, unless pgtorii has inserted the request's Sync.
@@ -69,18 +69,17 @@ inline void send_ready(session_state& session)
 }
 
 /// Closes a server connection of the session, whose portals are then lost.
-inline void drop_connection(client& client, checkout& checkout, session_work& work,
-                            server_link& link)
+inline void drop_connection(session_state& session, server_link& link)
 {
     portal_loss loss{.node = link.node()};
-    if (const auto server_error = std::move(work.lost_error)) {
+    if (const auto server_error = std::move(session.work().lost_error)) {
         loss.cause = server_error->message;
         loss.is_recovery_conflict =
             classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     }
-    work.portals.lose(std::move(loss));
-    checkout.drop(link);
-    client.is_mid_message = checkout.has_partial_reply();
+    session.work().portals.lose(std::move(loss));
+    session.checkout.drop(link);
+    session.client.is_mid_message = session.checkout.has_partial_reply();
 }
 
 }  // namespace pgtorii::core

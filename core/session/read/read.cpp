@@ -86,9 +86,10 @@ request_framing next_segment(session_state& session, server_link& link)
     }
 }
 
-void note_rare_events(client& client, checkout& checkout, idle_time& idle_time,
-                      std::uint32_t events)
+void note_rare_events(session_state& session, std::uint32_t events)
 {
+    auto& checkout = session.checkout;
+    auto& idle_time = session.idle_time;
     if (events & event_cancel_sent) checkout.remove_finished_cancels();
     // Give up the connection reserved for currval() if clients wait. One that starts waiting later
     // ends the reservation itself: see idle_leases.
@@ -97,7 +98,7 @@ void note_rare_events(client& client, checkout& checkout, idle_time& idle_time,
     if (events & event_evicted && idle_time.is_counting()) idle_time.evict();
     if (events & event_limits && idle_time.is_counting()) {
         idle_time.end();
-        client.refresh_settings();
+        session.client.refresh_settings();
     }
 }
 
@@ -108,7 +109,7 @@ task<> wait_for_rest(session_state& session, std::chrono::milliseconds limit)
     session.home().loop.arm(pause, limit);
     const auto events = co_await client.next_events();
     client.note(events);
-    note_idle(client, session.checkout, session.idle_time, events);
+    note_idle(session, events);
     session.stream.note_client_pause(pause.has_passed() && (events & event_client_in) == 0);
 }
 

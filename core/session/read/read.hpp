@@ -22,17 +22,15 @@ request_framing next_segment(session_state& session, server_link& link);
 
 /// Handles completed cancel requests, an expired currval() reservation, eviction and changed idle
 /// limits.
-void note_rare_events(client& client, checkout& checkout, idle_time& idle_time,
-                      std::uint32_t events);
+void note_rare_events(session_state& session, std::uint32_t events);
 
 /// Handles the events of a wait. Any input restarts the idle time: a long message may be slow.
-inline void note_idle(client& client, checkout& checkout, idle_time& idle_time,
-                      std::uint32_t events)
+inline void note_idle(session_state& session, std::uint32_t events)
 {
     constexpr std::uint32_t rare =
         event_cancel_sent | event_reservation | event_limits | event_evicted;
-    if (events & event_client_in) idle_time.end();
-    if (events & rare) note_rare_events(client, checkout, idle_time, events);
+    if (events & event_client_in) session.idle_time.end();
+    if (events & rare) note_rare_events(session, events);
 }
 
 /// Waits briefly for the rest of a request. If nothing arrives, the part received is served: the

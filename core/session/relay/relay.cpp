@@ -100,8 +100,7 @@ task<> retry_after_loss(session_state& session, relay_state& state, const reques
         state.now = relay_state::status::link_lost;
         co_return;
     }
-    if (co_await may_retry_after_loss(session.client, session.checkout, session.work(),
-                                      *state.link))
+    if (co_await may_retry_after_loss(session, *state.link))
         co_await retry(session, state, framing);
     else
         state.now = relay_state::status::link_lost;
@@ -163,7 +162,7 @@ task<> relay(session_state& session, relay_state& state, const request_framing& 
 void take_relay_events(session_state& session, relay_state& state, std::uint32_t events)
 {
     session.client.note(events);
-    note_idle(session.client, session.checkout, session.idle_time, events);
+    note_idle(session, events);
     end_wait(session, state);
 }
 

@@ -79,7 +79,7 @@ void end_failed_retry(session_state& session, const request_framing& framing,
                       std::span<const std::byte> messages)
 {
     auto& client = session.client;
-    end_writes(client, session.effects, session.caching);  // they may be announced in memcached
+    end_writes(session);  // they may be announced in memcached
     if (session.transaction.status() != 'I')
         client.send_refusal();
     else if (!answer_refusal(session, framing, messages))
@@ -89,16 +89,17 @@ void end_failed_retry(session_state& session, const request_framing& framing,
 
 }  // namespace
 
-task<bool> may_retry_after_loss(client& client, checkout& checkout, session_work& work,
-                                server_link& link)
+task<bool> may_retry_after_loss(session_state& session, server_link& link)
 {
+    auto& work = session.work();
     // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
-    const bool is_down = work.retry_buffer.can_retry() &&
-                         co_await is_gone_after_probe(client, checkout, link.node());
-    if (client.is_over() || (!is_down && !work.retry_buffer.is_due())) co_return false;
+    const bool is_down =
+        work.retry_buffer.can_retry() &&
+        co_await is_gone_after_probe(session.client, session.checkout, link.node());
+    if (session.client.is_over() || (!is_down && !work.retry_buffer.is_due())) co_return false;
     work.retry_buffer.schedule();
-    drop_connection(client, checkout, work, link);
+    drop_connection(session, link);
     co_return true;
 }
 
@@ -113,7 +114,7 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
         // The answers to later reads may be older than what the primary will show.
         const bool has_later_reads = has_queued(work);
         return_queued_to_input(client, work, *standby);
-        if (has_later_reads) drop_connection(client, session.checkout, work, *standby);
+        if (has_later_reads) drop_connection(session, *standby);
     }
     client.flush();
     session.caching.recorded = nullptr;
@@ -163,10 +164,10 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
     co_return link;
 }
 
-void remember_refusal(const client& client, const session_record& record, const session_work& work)
+void remember_refusal(const session_state& session)
 {
-    if (!work.progress.has_failed() && !client.is_over())
-        remember_write(client, record, text_of_retried(work));
+    if (!session.work().progress.has_failed() && !session.client.is_over())
+        remember_write(session.client, session.record, text_of_retried(session.work()));
 }
 
 }  // namespace pgtorii::core

@@ -152,7 +152,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
         // Wait for this server before changing to another. After an error, the rest of the request
         // is dropped.
         if (!co_await await_segment_replies(session, link)) co_return stopped;
-        if (segment.bytes == 0) require_statements_of_query(client, session.record, session.work());
+        if (segment.bytes == 0) require_statements_of_query(session);
         const auto wanted_at = session.home().loop.now();
         next_connection = co_await connection_for_segment(session, route);
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;

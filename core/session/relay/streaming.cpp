@@ -43,7 +43,7 @@ void prepare_embedded_query(session_state& session, server_link& link)
         require_named_statements(session.client, session.record, work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
         if (lacks_statement(session.record, link, *each, each->name))
-            replay_in_request(session.home(), session.record, session.transaction, link, *each);
+            replay_in_request(session, link, *each);
     }
 }
 

@@ -18,16 +18,15 @@ using routing::statement_kind;
 namespace {
 
 /// Handles a completed FETCH, MOVE or CLOSE. An empty name means all cursors.
-void note_cursor(session_home& home, const checkout& checkout, session_work& work,
-                 std::string_view name, std::string_view tag)
+void note_cursor(session_state& session, std::string_view name, std::string_view tag)
 {
     if (!tag.starts_with("CLOSE")) return;
-    work.portals.close_cursor(significant_part(name));
+    session.work().portals.close_cursor(significant_part(name));
     if (!name.empty()) return;
     // Close the portals on standbys too, so that their names can be reused.
-    for (const auto& link : checkout.links) {
+    for (const auto& link : session.checkout.links) {
         if (link->residue.has(residue::read_transaction) && link->ledger.is_idle())
-            send_internal_query(home, *link, "CLOSE ALL");
+            send_internal_query(session.home(), *link, "CLOSE ALL");
     }
 }
 
@@ -102,9 +101,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     // The rollback may have closed portals on this server, so treat them as unknown. A standby
     // closes its own when it replays the command.
     case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
-    case statement_kind::cursor:
-        note_cursor(session.home(), session.checkout, work, facts.name, tag);
-        break;
+    case statement_kind::cursor: note_cursor(session, facts.name, tag); break;
     case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
     case statement_kind::load: makes_state = true; break;
     case statement_kind::prepare:
@@ -171,7 +168,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     // A standby that has joined before the first query has the former isolation level.
     if (facts.begin_isolation != routing::isolation::unspecified &&
         !session.transaction.has_read_elsewhere())
-        leave_standby(session.home(), session.checkout, work);
+        leave_standby(session);
 }
 
 }  // namespace pgtorii::core

@@ -140,12 +140,14 @@ bool reports_reset(session_work& work, const protocol::step& reply)
 /// Handles a ParameterStatus for application_name, which is not kept in session_settings. On a
 /// shared connection RESET restores the name of the client that opened it, and the server reports
 /// every change anyway. Returns true to forward the message.
-bool on_application_name(client& client, const checkout& checkout, session_work& work,
-                         server_link& link, std::string_view value, const protocol::step& reply)
+bool on_application_name(session_state& session, server_link& link, std::string_view value,
+                         const protocol::step& reply)
 {
+    auto& client = session.client;
+    auto& work = session.work();
     link.application_name = value;
     if ((work.internal.is_reading() && !work.internal.reports_parameters()) ||
-        &link != checkout.main_connection())
+        &link != session.checkout.main_connection())
         return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;
@@ -189,8 +191,7 @@ bool on_parameter(session_state& session, server_link& link, std::span<const std
     const auto parameter = protocol::read_parameter_status(body);
     if (!parameter) return false;
     if (parameter->name == "application_name")
-        return on_application_name(session.client, session.checkout, session.work(), link,
-                                   parameter->value, reply);
+        return on_application_name(session, link, parameter->value, reply);
     link.may_have_odd_settings = true;
     session.checkout.note_role(link.node(), parameter->name, parameter->value);
     // At any Sync, even an internal one, the server reports changes made by the client's

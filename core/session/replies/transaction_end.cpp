@@ -95,8 +95,7 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
     const auto version_before = record.settings.version();
     if (status == 'I') end_for_portals_and_settings(record.settings, work);
     const bool needs_check = end_for_catalog(session, link, outcome);
-    if (session.caching.writes && outcome.has_ended && !needs_check)
-        end_writes(client, session.effects, session.caching);
+    if (session.caching.writes && outcome.has_ended && !needs_check) end_writes(session);
 
     // RESET has not changed application_name on the server, so no ParameterStatus has arrived.
     if (std::exchange(work.progress.resets_application_name, false) && client.pool->shares_names)
@@ -116,7 +115,7 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
     }
     if (record.tracker.is_pinned() || !record.settings.is_certain() || session.pinning.is_listed())
         [[unlikely]]
-        show_read_pin(client, record, session.pinning);
+        show_read_pin(session);
     if (is_main && !record.settings.is_certain_after_rollback()) [[unlikely]]
         session.pinning.note_state("settings that cannot be replayed", link.node());
     if (work.progress.has_signaled() && session.transaction.is_in_request() &&

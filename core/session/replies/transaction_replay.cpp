@@ -86,6 +86,22 @@ task<bool> replay_transaction(session_state& session, server_link& link)
     co_return true;
 }
 
+task<bool> begin_failed_transaction(session_state& session, server_link& link,
+                                    std::string_view reason)
+{
+    if (!co_await run_internal(session, link,
+                               session.record.tracker.modes().begin_statement(false)))
+        co_return false;
+    co_return co_await provoke_error(session, link, reason);
+}
+
+task<bool> provoke_error(session_state& session, server_link& link, std::string_view reason)
+{
+    (void)co_await run_internal(session, link,
+                                fmt::format("ROLLBACK TO SAVEPOINT \"pgtorii: {}\"", reason));
+    co_return !link.is_broken() && link.status == 'E';
+}
+
 task<bool> resume_displaced(session_state& session, server_link& link)
 {
     if (!co_await confirm_facts(session) || !co_await replay_transaction(session, link))

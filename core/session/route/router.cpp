@@ -299,14 +299,13 @@ bool reroute_to_standby(session_state& session, request_route& route)
     return true;
 }
 
-bool is_route_outdated(const client& client, const transaction& transaction,
-                       const checkout& checkout, const request_route& route,
+bool is_route_outdated(const session_state& session, const request_route& route,
                        const server_link& link)
 {
-    const auto& view = *client.cluster().view;
+    const auto& view = *session.client.cluster().view;
     const int node = link.node();
-    const bool is_free = transaction.status() == 'I' && !checkout.is_exclusive &&
-                         !client.is_replication &&
+    const bool is_free = session.transaction.status() == 'I' && !session.checkout.is_exclusive &&
+                         !session.client.is_replication &&
                          route.choice.reason != routing::reason::portal_place;
     if (!is_free || node == view.primary) return false;
     if (!view.is_valid(node) || node == view.leaving) return true;

@@ -327,7 +327,7 @@ void leave_idle_standby(session_state& session)
     if ((work.standby.may_have_unfinished_named() && work.portals.has_named_on(standby->node())) ||
         (unnamed && unnamed->node == standby->node() && work.standby.has_unfinished_portal()))
         return;
-    leave_standby(session.home(), session.checkout, work);
+    leave_standby(session);
 }
 
 }  // namespace pgtorii::core

@@ -72,10 +72,10 @@ void count_statements(cluster_context& cluster, const server_link& link,
 /// Returns true if the primary joins a request whose reads ran elsewhere, for a statement that sets
 /// transaction modes or must run alone. PostgreSQL must reject such a statement after a query
 /// (25001).
-bool must_emulate_earlier_reads(const transaction& transaction, const checkout& checkout,
-                                const session_work& work, const server_link& link)
+bool must_emulate_earlier_reads(const session_state& session, const server_link& link)
 {
-    if (checkout.links.size() < 2 || transaction.status() != 'I' ||
+    auto& checkout = session.checkout;
+    if (checkout.links.size() < 2 || session.transaction.status() != 'I' ||
         link.node() != checkout.main_node() || link.ledger.awaits_sync()) {
         return false;
     }
@@ -83,16 +83,16 @@ bool must_emulate_earlier_reads(const transaction& transaction, const checkout& 
         return each.get() != &link && each->ledger.awaits_sync();
     });
     if (!has_open_segments) return false;
-    return std::ranges::any_of(work.request.items, [&](const request_message& item) {
+    return std::ranges::any_of(session.work().request.items, [&](const request_message& item) {
         if (!item.statement || !item.statement->facts) return false;
         switch (item.statement->facts->first().kind) {
         case statement_kind::begin:
-        case statement_kind::set_transaction: return transaction.has_read_elsewhere();
+        case statement_kind::set_transaction: return session.transaction.has_read_elsewhere();
         case statement_kind::commit_prepared:
         case statement_kind::discard:
         case statement_kind::maintenance:
         case statement_kind::ddl:
-        case statement_kind::other: return work.progress.has_executed;
+        case statement_kind::other: return session.work().progress.has_executed;
         default: return false;
         }
     });
@@ -101,12 +101,11 @@ bool must_emulate_earlier_reads(const transaction& transaction, const checkout& 
 /// Sends the primary an internal statement with the same effect on the transaction as the reads on
 /// standbys, and no more. In PostgreSQL the Parse of a query takes the snapshot, but only an
 /// Execute begins a pipeline.
-void emulate_earlier_reads(session_home& home, const transaction& transaction,
-                           const session_work& work, server_link& link)
+void emulate_earlier_reads(session_state& session, server_link& link)
 {
-    const auto* const sql = transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
-    internal_messages out{home, link};
-    (work.progress.has_executed ? out.run(sql) : out.only_parse(sql)).send();
+    const auto* const sql = session.transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
+    internal_messages out{session.home(), link};
+    (session.work().progress.has_executed ? out.run(sql) : out.only_parse(sql)).send();
 }
 
 }  // namespace
@@ -446,8 +445,7 @@ void send_query(session_state& session, server_link& link, const request_framing
         must_discard_sequences(session, link, work.request.facts))
         send_internal_query(session.home(), link, "DISCARD SEQUENCES");
     note_query(session, link, bytes, framing.is_whole);
-    if (is_alone && !link.statements.empty())
-        close_stale_names(session.home(), session.record, work, link);
+    if (is_alone && !link.statements.empty()) close_stale_names(session, link);
     const bool is_sent =
         (work.request.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
         (work.commit.is_enabled() && is_alone && framing.is_whole &&
@@ -576,8 +574,7 @@ void send_extended(session_state& session, server_link& link, std::span<const st
     auto& work = session.work();
     work.progress.await_sync();
     const server_link::scoped_cork cork{link};
-    if (must_emulate_earlier_reads(session.transaction, session.checkout, work, link))
-        emulate_earlier_reads(session.home(), session.transaction, work, link);
+    if (must_emulate_earlier_reads(session, link)) emulate_earlier_reads(session, link);
     for (const auto& item : work.request.items)
         send_message(session, link, item, bytes.subspan(item.offset));
     // Flush every connection, because a Sync may be queued on the others too. pump() detects write

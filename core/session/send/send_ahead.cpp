@@ -6,6 +6,7 @@
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/cache/invalidation.hpp"
+#include "core/session/checkout/follow_up.hpp"
 #include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/request/pipeline.hpp"
@@ -14,6 +15,7 @@
 #include "core/session/send/client_messages.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -123,8 +125,11 @@ bool has_no_work_due(const session_state& session, const server_link& link)
     if (link.cancels_under_way > 0 || link.residue.has(residue::late_cancel) ||
         link.residue.has(residue::lost) || !link.residue.accepts_messages())
         return false;
-    if (effects.facts_may_be_stale() || effects.commit_may_run_code() ||
-        effects.catalog.has_ddl() || effects.has_unconfirmed_names())
+    if (effects.facts_may_be_stale() || effects.commit_may_run_code() || effects.catalog.has_ddl())
+        return false;
+    if (std::ranges::any_of(follow_ups, [&session](const follow_up& each) {
+            return each.stops_pipeline && each.is_due(session);
+        }))
         return false;
     // Each retry returns requests to the input, which must not grow without bound.
     return client.input.capacity() <= 4 * pipeline::bytes_max &&
