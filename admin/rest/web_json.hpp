@@ -51,6 +51,7 @@ runtime::awaitable<web_response> recover_server(web_call& call);
 runtime::awaitable<web_response> serve_alone(web_call& call);
 runtime::awaitable<web_response> pause_failover(web_call& call);
 runtime::awaitable<web_response> resume_failover(web_call& call);
+runtime::awaitable<web_response> await_barrier(web_call& call);
 // web_promotion.cpp
 runtime::awaitable<web_response> promote_server(web_call& call);
 runtime::awaitable<web_response> switch_over(web_call& call);

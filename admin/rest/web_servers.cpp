@@ -201,6 +201,11 @@ awaitable<web_response> pause_failover(web_call& call)
     co_return response_of(co_await call.service.proxy.cluster()->set_failover_paused(true));
 }
 
+awaitable<web_response> await_barrier(web_call& call)
+{
+    co_return response_of(co_await call.service.proxy.cluster()->barrier());
+}
+
 awaitable<web_response> resume_failover(web_call& call)
 {
     co_return response_of(co_await call.service.proxy.cluster()->set_failover_paused(false));

@@ -64,6 +64,7 @@ public:
     /// Opens a connection for a pool, if there is a slot for it.
     void open_spare(const std::shared_ptr<pool>& of, int node);
     void on_view_changed();
+    bool is_busy() const { return !jobs_.empty(); }
 
 private:
     struct job {

@@ -107,6 +107,7 @@ public:
     runtime::awaitable<std::optional<census>> list_sessions() override;
     runtime::awaitable<std::optional<query_report>> report_queries() override;
     void reset_queries() override;
+    runtime::awaitable<ha::outcome> barrier() override;
     std::vector<pool_load> pool_loads() const override { return pool_.loads(clock::now(), true); }
     const session_stats& figures() const override { return process_.services.figures; }
     std::vector<node_counts> counters() const override { return status_.counters.snapshot(); }
@@ -161,6 +162,7 @@ private:
     runtime::awaitable<> settle();  // waits until all node states are known and no failover runs
     runtime::awaitable<> wait_for_startup_probes();
     runtime::awaitable<> repeat_probes();
+    runtime::awaitable<bool> has_background_work();
     runtime::awaitable<promotion_result> check_promotion(promotion_request request,
                                                          bound_query query);
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);

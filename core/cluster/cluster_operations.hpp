@@ -66,6 +66,9 @@ public:
     /// Sums the query statistics of all workers. Returns nullopt as list_sessions() does.
     virtual runtime::awaitable<std::optional<query_report>> report_queries() = 0;
     virtual void reset_queries() = 0;
+    /// Returns when each server has been probed anew, all workers know the result, and no reset of
+    /// a connection or catalog lookup is running. Gives up after ten seconds.
+    virtual runtime::awaitable<ha::outcome> barrier() = 0;
 
     /// Returns the statistics of all sessions.
     virtual const session_stats& figures() const = 0;

@@ -156,6 +156,21 @@ class Gate:
         if self._waits if waits is None else waits:
             self.log.wait_for(r"primary node is \d", mark, alive=self.process)
             harness.wait_until(lambda: self._knows_all_nodes(mark), "all nodes are known", alive=self.process)
+            self._post("/api/barrier")  # a former release, which some tests start, has none
+
+    def barrier(self) -> None:
+        """Returns when all workers know what the servers do now, and no reset or catalog lookup is running."""
+        answer = self._post("/api/barrier")
+        assert " 200 " in answer.partition("\n")[0], answer
+
+    def _post(self, path: str) -> str:
+        """Returns the HTTP response from the control socket, or an empty string if the socket is elsewhere."""
+        with socket.socket(socket.AF_UNIX) as control, contextlib.suppress(OSError):
+            control.settimeout(harness.WAIT_LIMIT)
+            control.connect(f"{self._settings['pid_file_name']}.sock")
+            control.sendall(f"POST {path} HTTP/1.0\r\n\r\n".encode())
+            return control.makefile().read()
+        return ""
 
     def _knows_all_nodes(self, mark: int) -> bool:
         known = re.findall(r"(?:primary|standby) node is (\d+)", self.log.since(mark))

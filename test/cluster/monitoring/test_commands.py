@@ -133,6 +133,20 @@ def test_the_process_is_found_whatever_its_files_contain(cluster):
         assert harness.wait_for_end(gate.process) == 0
 
 
+def test_the_barrier_waits_for_new_probes_and_for_resets():
+    with harness.Cluster(1) as cluster, Gate(cluster, weights=(1, 0), sr_check_period=3600, health_check_period=3600,
+                                             reset_query_list="SELECT pg_sleep(0.5); DISCARD ALL") as gate:
+        with gate.session() as conn:
+            cluster.standbys[0].pause_replay()
+            conn.run("CREATE TABLE t AS SELECT generate_series(1, 10000)")
+            pid = conn.one("SELECT pid FROM pg_stat_activity WHERE query LIKE '%itself%' AND state = 'active'")
+            for _ in cluster.servers:  # a delay compares the LSNs of two probes
+                gate.barrier()
+            assert gate.nodes(conn)[1]["replication_delay"] != "0"
+        gate.barrier()
+        assert cluster.primary.count_backends(f"pid = {pid} AND state = 'idle' AND query = 'DISCARD ALL'") == 1
+
+
 def test_the_control_socket_admits_no_other_user(cluster):
     if os.geteuid() != 0:
         raise Skip("changing the user requires root")

@@ -120,6 +120,7 @@ max_pool = 1
         co_return std::nullopt;
     }
     void reset_queries() override {}
+    runtime::awaitable<ha::outcome> barrier() override { co_return std::nullopt; }
     runtime::awaitable<std::optional<core::census>> list_sessions() override
     {
         if (is_stuck) co_return std::nullopt;
