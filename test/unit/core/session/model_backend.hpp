@@ -206,6 +206,11 @@ private:
     {
         const auto mentions = [sql](std::string_view text) { return sql.find(text) != sql.npos; };
         if (sql.starts_with("SHOW") && mentions("isolation")) return {"read committed"};
+        // The statements of login_query. The role has no defaults.
+        if (sql.starts_with("SELECT 'results'")) return {"results", "read committed", ""};
+        if (sql.starts_with("SELECT 'default'") || sql.starts_with("SELECT kind"))
+            return {"", "", ""};
+        if (sql.starts_with("SELECT '")) return {text_between(sql, "'", '\''), "10", ""};
         if (sql == primary_run::sql())
             return {server_ == role::promoted ? "1 2 10 0/FFFF 5 0 30 1 1"
                                               : "1 1 10 0/0 5 0 20 0 1"};

@@ -140,8 +140,8 @@ private:
             return each.is_closed = true;
         }
         protocol::message_buffer out;
-        out.authentication_ok().parameter_status("in_hot_standby",
-                                                 role_ == role::standby ? "on" : "off");
+        out.authentication_ok().parameter_status("server_version", "15.0");
+        out.parameter_status("in_hot_standby", role_ == role::standby ? "on" : "off");
         send(each, out.backend_key_data(each.pid, std::array<std::byte, 4>{})
                        .ready_for_query('I')
                        .bytes());

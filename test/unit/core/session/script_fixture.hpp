@@ -24,6 +24,7 @@ enum class fault : std::uint8_t {
     lost_connections,  ///< Both servers stay up.
     lost_client,
     cancel,
+    slow_servers,  ///< They do nothing for two seconds.
 };
 
 /// Plays scripts through whole sessions, on the test's thread and with a virtual clock.
@@ -56,6 +57,8 @@ public:
             }
             client_.send(out);
             await_replies(form);
+            if (is_connected_ && judge_.is_idle())
+                run_until([this] { return !is_connected_ || !has_open_transaction(); });
         }
         const bool was_injected = std::exchange(pending_fault_, fault::none) != what;
         if (!is_connected_) judge_.end(what == fault::lost_client);
@@ -77,7 +80,11 @@ public:
     const std::string& transcript() const { return transcript_; }
     const server& primary() const { return servers_[0]; }
     const server& standby() const { return servers_[1]; }
-    void delete_rows() { data_.rows.clear(); }
+    void delete_rows()
+    {
+        data_.rows.clear();
+        if (cache_) cache_->invalidate_all();
+    }
 
 private:
     static constexpr std::chrono::milliseconds tick{50};
@@ -193,6 +200,12 @@ private:
             client_.hang_up();
             is_connected_ = false;
             break;
+        case fault::slow_servers:
+            for (int i = 0; i < 4; ++i) {
+                step();
+                advance(std::chrono::milliseconds{500});
+            }
+            break;
         case fault::cancel:
             loop_.poll_at(clock::now());  // or the request could be taken for a later one
             home_.wake(session_id_, event_cancel);
@@ -214,6 +227,7 @@ private:
             servers_[1].promote();
             next.primary = 1;
             next.nodes[1].role = ha::node_role::primary;
+            if (cache_) cache_->invalidate_all();
         } else if (!next.is_valid(next.primary)) {
             next.primary = -1;
         }

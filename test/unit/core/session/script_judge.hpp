@@ -19,6 +19,7 @@ class script_judge {
 public:
     void sent(const request& statements) { unanswered_.push_back(statements); }
     bool awaits_replies() const { return !unanswered_.empty(); }
+    bool is_idle() const { return status_ == 'I'; }
     bool has_failed() const { return !error_.empty(); }
     const std::set<std::string>& sqlstates() const { return sqlstates_; }
 

@@ -45,6 +45,9 @@ std::vector<round> in_one_request(const request& statements)
 const std::string balancing = "load_balance_driver_transactions = on\n";
 const std::string resolving = "resolve_commits = on\n";
 
+const std::string caching = "memory_cache_enabled = on\n";
+const std::string caching_on_primary = caching + "load_balance_mode = off\n";
+
 const std::vector<script> scripts{
     {"reads and writes", "",
      one_by_one({"SELECT 1", insert(1), "SELECT 2", insert(2), "SELECT 3"})},
@@ -77,6 +80,13 @@ const std::vector<script> scripts{
     {"several statements in a request", "", in_one_request({"SELECT 1", insert(1), "SELECT 2"})},
     {"a transaction in a request", balancing,
      in_one_request({"BEGIN", "SELECT 1", insert(1), "COMMIT"})},
+    {"cached reads", caching_on_primary,
+     one_by_one(
+         {"SELECT 1", "SELECT 1", "SELECT 1", insert(1), "SELECT 1", "SELECT 1", "SELECT 1"})},
+    {"cached reads from a standby", caching,
+     one_by_one({"SELECT 1", "SELECT 1", "SELECT 1", insert(1), "SELECT 1"})},
+    {"a cached read around a transaction", caching_on_primary,
+     one_by_one({"SELECT 1", "SELECT 1", "BEGIN", insert(1), "SELECT 1", "COMMIT", "SELECT 1"})},
     {"resolved writes", resolving, one_by_one({insert(1), "SELECT 1", insert(2), "SELECT 2"})},
     {"a resolved transaction", resolving, one_by_one({"BEGIN", insert(1), "COMMIT", "SELECT 1"})},
 };
@@ -92,6 +102,7 @@ std::set<std::string> errors_of(fault what, const script& played)
     switch (what) {
     case fault::none:
     case fault::lost_client:
+    case fault::slow_servers:
     case fault::standby_crash: return {};
     case fault::cancel:
         // A deferred BEGIN that is canceled counts as the loss of its connection.
@@ -135,7 +146,7 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
     if (form == framing::without_sync && played.rounds.front().front().size() == 1) return;
     const auto what =
         GENERATE(fault::none, fault::primary_crash, fault::late_primary_crash, fault::standby_crash,
-                 fault::lost_connections, fault::lost_client, fault::cancel);
+                 fault::lost_connections, fault::lost_client, fault::cancel, fault::slow_servers);
     constexpr int stride = 50 / test::rounds(50);
     for (int step = static_cast<int>(played.name.size()) % stride;; step += stride) {
         CAPTURE(played.name, mode, form, what, step);
@@ -161,6 +172,7 @@ TEST_CASE("The scripts take the paths that they are named for")
     CHECK(has_run(deferred->standby(), "SELECT 2"));
     CHECK_FALSE(has_run(deferred->primary(), "COMMIT"));
     CHECK(has_run(played("a resolved transaction")->primary(), commit_mark::sql));
+    CHECK(std::ranges::count(played("cached reads")->primary().statements(), "SELECT 1") < 6);
 }
 
 }  // namespace pgtorii::core::model

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "config/load/load.hpp"
+#include "core/cache/query_cache.hpp"
 #include "core/session/client_session.hpp"
 #include "protocol/startup.hpp"
 #include "protocol/writer.hpp"
@@ -210,7 +211,10 @@ protected:
         .descriptor_count_max = 1'000,
         .ask_console = [](const console_request&, const std::function<void(std::string)>&) {}};
     std::atomic<std::uint32_t> iteration_count_{0};
-    cluster_services shared_{.counters = counters_,
+    std::unique_ptr<query_cache> cache_ =
+        query_cache::make(*settings_, 1, [this] { return causal_.request(); });
+    cluster_services shared_{.cache = cache_.get(),
+                             .counters = counters_,
                              .generations = generations_,
                              .causal = causal_,
                              .tables = tables_,
