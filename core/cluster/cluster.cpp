@@ -241,7 +241,7 @@ void cluster::publish_view()
     if (!publish_to_listeners(view)) return;
     stopping_.on_view(*view_, *view, clock::now());
     // Causal reads fall back to the primary below, before their worker has this view.
-    pool_.withhold_idle(stopping_.withheld_node());
+    pool_.set_shutdown(stopping_.shutdown());
     const int spared = stopping_.spared_node();
     if (spared >= 0) pool_.drop_ended();
     if (stopping_.node() >= 0 && !std::exchange(is_watching_stop_, true))
@@ -296,7 +296,7 @@ awaitable<> cluster::watch_stopping_primary()
             const auto began = clock::now();
             if (const auto found = co_await list_sessions())
                 stopping_.on_sessions(found->sessions, began);
-            pool_.withhold_idle(stopping_.withheld_node());
+            pool_.set_shutdown(stopping_.shutdown());
         }
         if (const int node = stopping_.node(); node != stopping_.spared_node()) {
             on_each_context([this, node](cluster_context& context) {

@@ -1,9 +1,11 @@
 #pragma once
 
 #include "core/base/clock.hpp"
+#include "core/links/link_pool.hpp"
 #include "core/statistics/census.hpp"
 #include "ha/view/cluster_view.hpp"
 
+#include <cstdint>
 #include <span>
 
 namespace pgtorii::core {
@@ -22,8 +24,10 @@ public:
     int node() const { return node_; }
     /// Returns that node while its idle connections are to stay open, and otherwise -1.
     int spared_node() const { return is_spared_ ? node_ : -1; }
-    /// Returns that node unless a session is known to hold up its shutdown, and otherwise -1.
-    int withheld_node() const { return is_held_up_ ? -1 : node_; }
+    link_pool::smart_shutdown shutdown() const
+    {
+        return {static_cast<std::int16_t>(node_), is_held_up_};
+    }
 
 private:
     int node_ = -1;

@@ -79,7 +79,7 @@ struct pool : pool_origin {
     std::shared_ptr<const core::welcome> welcome;
     /// Its sessions ask for numbers from sequences in a later transaction than they take them.
     std::atomic<bool> reserves_for_currval{false};
-    std::atomic<unsigned> sequence_trials{0};  ///< See lease::note_sequence_advanced().
+    std::atomic<unsigned> sequence_trials{0};  ///< See checkout::note_sequence_advanced().
     /// When the log may report again that custom setting names cost this pool connections.
     std::atomic<clock::time_point> next_names_report{};
     /// The role and defaults of all its links and sessions. The first login sets them for good.
@@ -164,9 +164,12 @@ public:
     void set_limits(const slot_limits& limits);
     /// Negative: there is no primary.
     void set_primary(int node);
-    /// Names the node whose idle connections are only for sessions that share connections, or -1.
-    void withhold_idle(int node) { withheld_node_.store(node); }
-    bool withholds_idle(int node) const { return node == withheld_node_.load(); }
+    struct smart_shutdown {
+        std::int16_t node = -1;   ///< The primary while it rejects logins.
+        bool is_held_up = false;  ///< A session is known to keep a connection there.
+    };
+    void set_shutdown(smart_shutdown now) { shutdown_.store(now); }
+    smart_shutdown shutdown() const { return shutdown_.load(); }
 
     /// The pool of this start-up message and credential, made when it is not there. Each `alias` of
     /// a database has pools of its own, since it may have its own pool mode.
@@ -388,7 +391,7 @@ private:
     std::vector<pool_load> failed_checkouts_;
     std::uint64_t failed_checkout_count_ = 0;
     std::atomic<std::uint64_t> generation_{1};
-    std::atomic<int> withheld_node_{-1};
+    std::atomic<smart_shutdown> shutdown_{{-1, false}};
     std::atomic<clock::time_point> defaults_doubted_at_{clock::time_point::min()};
     std::atomic<clock::time_point> roles_altered_at_{clock::time_point::min()};
 };

@@ -149,7 +149,7 @@ task<> confirm_names_on(session_state& session, server_link& link)
 bool cannot_see_custom_settings(const transaction& transaction, const session_work& work)
 {
     const bool has_begun = is_in_transaction(transaction, work);
-    // While a catalog lookup is missing (`work.question`), set_config() pins the transaction to its
+    // While a catalog lookup is missing (`question`), set_config() pins the transaction to its
     // connection.
     if (has_begun && (work.request.question || leaves_portal(work))) return false;
     const auto cannot_observe = [has_begun](const routing::query_facts_ptr& facts) {

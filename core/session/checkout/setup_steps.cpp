@@ -90,8 +90,8 @@ bool may_join_transaction(const routing::session_tracker& tracker, const server_
            tracker.modes().level == routing::isolation::repeatable_read;
 }
 
-/// Returns true if the snapshot must precede the request, because it is sent as a whole. Within
-/// other requests, take_snapshot_in_request() serves.
+/// Returns true if the snapshot must precede the request, which is a Query or a single
+/// statement. Within other requests, take_snapshot_in_request() serves.
 bool must_take_snapshot(session_state& session)
 {
     const auto& work = session.work();

@@ -30,7 +30,9 @@ void checkout::avoid(int node)
 /// A session that keeps its connections must not become the one that holds up a smart shutdown.
 bool checkout::may_take_idle(int node) const
 {
-    return shares_connections() || !cluster_->links.withholds_idle(node);
+    if (shares_connections()) return true;
+    const auto shutdown = cluster_->links.shutdown();
+    return node == shutdown.node ? shutdown.is_held_up : !rejects_connections(node);
 }
 
 task<bool> checkout::wait_for_primary(clock::time_point until, std::function<bool()> stop_condition)

@@ -3,7 +3,6 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/checkout/sequence_values.hpp"
@@ -14,7 +13,6 @@
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/client_messages.hpp"
-#include "core/session/send/commit_marks.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>

@@ -3,6 +3,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "protocol/byte_reader.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace pgtorii::core {
@@ -11,6 +12,18 @@ namespace {
 
 /// The size of PostgreSQL's output buffer.
 constexpr std::size_t held_results_max = 8192;
+
+/// Drops the last of the held replies if it is a RowDescription.
+void drop_last_description(held_replies& held)
+{
+    const auto replies = held.replies();
+    for (auto rest = std::as_bytes(std::span{replies});
+         const auto header = protocol::peek_header(rest);) {
+        if (header->type == 'T' && header->total() == rest.size())
+            return held.replace(std::string{replies.substr(0, replies.size() - rest.size())});
+        rest = rest.subspan(std::min(header->total(), rest.size()));
+    }
+}
 
 /// Completes the transaction ID query when its row arrives, or at any error, after which the server
 /// may skip it.
@@ -58,14 +71,10 @@ bool take_marked_reply(session_state& session, server_link& link,
     session.caching.recorded = nullptr;
 
     // A Query that writes rows is described only once it has run.
-    const bool is_only_described =
-        held.replies().starts_with('T') &&
-        protocol::peek_header(std::as_bytes(std::span{held.replies()}))->total() ==
-            held.replies().size();
-    if (type == 'E' && reply.consumer == consumer::converted_query && is_only_described &&
+    if (type == 'E' && reply.consumer == consumer::converted_query &&
         (routing::writes_rows(work.request.facts->first()) ||
          work.request.facts->first().has_modifying_with))
-        held.replace({});
+        drop_last_description(held);
 
     // For a Query, CommandComplete follows the commit. Notices of the commit precede it, and an
     // error replaces it.

@@ -108,8 +108,8 @@ struct client_request {
     bool is_pipeline = false;
     bool has_checked_state = false;      ///< A session state check has run for this request.
     bool has_checked_memcached = false;  ///< memcached was checked for DDL by other instances.
-    bool sends_deferred_begin =
-        false;  ///< A deferred BEGIN may go to the primary with the request.
+    /// A deferred BEGIN may go to the primary with the request.
+    bool sends_deferred_begin = false;
     /// The request is a BEGIN that will be deferred, so its connection may lack the session's
     /// settings.
     bool needs_no_settings = false;

@@ -5,13 +5,19 @@
 
 namespace pgtorii::core {
 
-void retry_buffer::forget()
+/// Ends the hold of a request that has no replies yet, or will get no more.
+void retry_buffer::give_up()
 {
     // The results that a commit mark holds precede the error for a lost connection.
     if (held_.is_held_for(held_replies::retry) && !held_.is_held_for(held_replies::commit_mark))
         held_.discard();
     held_.end_hold(held_replies::retry);
     stage_ = stage::none;
+}
+
+void retry_buffer::forget()
+{
+    give_up();
     was_rejected_as_write_ = false;
     messages_.clear();
     constexpr std::size_t reused_bytes_max = 1024;

@@ -35,7 +35,7 @@ public:
     /// Forbids the retry of a request on the primary that may have had effects.
     void forbid_retry_on_primary()
     {
-        if (stage_ == stage::on_primary) forbid_retry();
+        if (stage_ == stage::on_primary) give_up();
     }
 
     /// Schedules a retry and returns true if the error occurred only because the server is a
@@ -64,6 +64,8 @@ private:
         due,
         retrying,
     };
+
+    void give_up();
 
     held_replies& held_;
     std::string messages_;

@@ -1,7 +1,6 @@
 #include "core/session/send/queued_requests.hpp"
 
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"

@@ -3,7 +3,6 @@
 #include "core/base/scope_exit.hpp"
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
-#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/follow_up.hpp"

@@ -106,13 +106,15 @@ TEST_CASE_METHOD(
     stage_fixture,
     "Session pooling takes a connection of a stopping primary only if another session holds it up")
 {
-    session.cluster().links.withhold_idle(primary_node);
+    // Without a shutdown, the node is being detached.
+    const bool is_stopping = GENERATE(false, true);
+    if (is_stopping) session.cluster().links.set_shutdown({.node = primary_node});
     auto stopping = *session.cluster().view;
     stopping.nodes[primary_node].is_closed = true;
     session.cluster().publish(std::make_shared<const ha::cluster_view>(stopping), primary_node);
     CHECK(run(session.checkout.obtain(primary_node, false, false)).error.sqlstate == "57P03");
     REQUIRE_FALSE(session.checkout.connection_to(primary_node));
-    session.cluster().links.withhold_idle(-1);
+    session.cluster().links.set_shutdown({.node = primary_node, .is_held_up = true});
     CHECK(run(session.checkout.obtain(primary_node, false, false)).what == opening::outcome::ready);
 }
 

@@ -86,8 +86,10 @@ TEST_CASE("A read on the primary is retried after a lost connection, but not aft
     CHECK_FALSE(under_test.schedule_for_error("25006"));
     SECTION("the request turns out to do more than read")
     {
+        held.add("description");
         under_test.forbid_retry_on_primary();
         CHECK_FALSE(under_test.can_retry());
+        CHECK(held.size() == 0);
     }
     SECTION("the request only reads")
     {
