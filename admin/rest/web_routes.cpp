@@ -54,7 +54,7 @@ constexpr web_route routes[] = {
     {"POST", "/api/watchdog/serve-alone", act, &serve_alone, "serve without a quorum"},
     {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
     {"POST", "/api/cache/forget", act, &invalidate_cache, "invalidate the query cache"},
-    {"POST", "/api/barrier", act, &await_barrier},
+    {"POST", "/api/barrier", act, &await_barrier, "wait for a barrier"},
     {"POST", "/api/drain", act, &drain, "drain"},
 };
 

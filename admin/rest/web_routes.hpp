@@ -45,7 +45,7 @@ struct web_route {
     std::string_view path;  ///< "{id}" stands for the id of a server or session.
     web_access_level required_access;
     runtime::awaitable<web_response> (*serve)(web_call&);
-    /// Describes the action for the log; empty for an endpoint that changes nothing.
+    /// Describes the action for the log; empty for a read-only endpoint.
     std::string_view action = {};
 };
 
