@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import socket
 import struct
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -59,7 +60,18 @@ class RecordingPlayer(Player):
 class CountingRelay(Relay):
     """Counts the Query and Sync messages of the scripts' user, each of which the server answers by itself."""
 
-    count = 0
+    def __init__(self, target: int):
+        super().__init__(target=target)
+        self.count = 0
+        self._ended = set()
+
+    def _forward(self, one: socket.socket, other: socket.socket, observer: Callable[[bytes], None] | None) -> None:
+        """Closes the sockets of a finished connection, or a long run would exceed the descriptors of select()."""
+        super()._forward(one, other, observer)
+        self._ended.add(one)
+        if other in self._ended:
+            one.close()
+            other.close()
 
     def make_observer(self) -> Callable[[bytes], None]:
         unread = bytearray()
