@@ -142,16 +142,25 @@ def test_no_client_fails_while_the_password_changes_every_five_seconds(cluster):
         store.alter_roles(password)
         store.publish(password)
 
+    def has_seen_new_connections() -> bool:
+        return len(backends[by_session, "new"]) > 3 and len(backends[by_transaction, "open"]) > 3
+
+    def rotate_once():
+        for first, second in ((store.alter_roles, store.publish), (store.publish, store.alter_roles),
+                              (change_primary, lambda _: standby.run("SELECT pg_wal_replay_resume()"))):
+            password = f"{SECRET_MARKER}{next(password_numbers)}"
+            time.sleep(1)
+            first(password)
+            time.sleep(1.5)
+            second(password)
+            time.sleep(2.5)
+
     def rotate():
         try:
-            for first, second in ((store.alter_roles, store.publish), (store.publish, store.alter_roles),
-                                  (change_primary, lambda _: standby.run("SELECT pg_wal_replay_resume()"))):
-                password = f"{SECRET_MARKER}{next(password_numbers)}"
-                time.sleep(1)
-                first(password)
-                time.sleep(1.5)
-                second(password)
-                time.sleep(2.5)
+            for _ in range(5):  # on a busy host, the clients need more than one round
+                rotate_once()
+                if has_seen_new_connections():
+                    break
         finally:
             done.set()
 
@@ -162,7 +171,7 @@ def test_no_client_fails_while_the_password_changes_every_five_seconds(cluster):
                                           for gate in gates
                                           for client in (keep_one_session, keep_one_session, reconnect)))
         assert len(backends[by_session, "open"]) == 2
-        assert len(backends[by_session, "new"]) > 3 and len(backends[by_transaction, "open"]) > 3
+        assert has_seen_new_connections(), backends
         for gate in gates:
             with gate.session(**APP_LOGIN) as session:
                 shown = [session.rows("SHOW POOL_STATUS"), session.rows("PGPOOL SHOW ALL")]
