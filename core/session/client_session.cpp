@@ -164,7 +164,7 @@ void client_session::evict_if_idle(int node, node_wait awaited)
     const auto limit = session_.client.settings->client_idle_limit_in_recovery;
     const auto* const link = session_.checkout.connection_to(node);
     if (limit.count() == 0 || !link || !session_.idle_time.is_counting()) return;
-    if (session_.home().loop.now() - session_.idle_time.since() < limit) return;
+    if (session_.now() - session_.idle_time.since() < limit) return;
     const auto* const listener = session_.checkout.listener();
     if (listener && listener->is_pin_brief && !session_.transaction.is_open()) return;
     const bool holds_up = awaited == node_wait::connections

@@ -55,7 +55,7 @@ void current_request::begin()
         work.commit.begin_transaction(client.settings->resolve_commits);
         work.reads.begin_transaction();
     }
-    if (!session_.transaction.is_deferred()) work.deferral_limit.reset();
+    if (!session_.transaction.is_deferred()) work.postponed.reset();
 }
 
 task<> current_request::take_outcome(task<request_outcome> stage)
@@ -113,7 +113,7 @@ task<> current_request::answer_locally()
     result_.was_in_transaction = session_.transaction.status() != 'I';
     if (session_.work().request.is_command) [[unlikely]]
         return answer_commands();
-    session_.client.log_received(session_.client.unread().first(framing_.bytes));
+    session_.client.log_input(framing_.bytes);
     const auto& route = result_.route;
     if (route.choice.target == routing::target::local)
         return take_outcome(answer_command(session_, framing_));
@@ -210,7 +210,7 @@ void current_request::send()
     auto& work = session_.work();
     bypasses_primary_ = bypasses_primary_ && relay_.link->node() != session_.checkout.main_node();
     work.request.reason = result_.route.choice.reason;  // the checkout may have changed the route
-    work.timer.wait_time = session_.home().loop.now() - session_.client.state_since;
+    work.timer.wait_time = session_.now() - session_.client.state_since;
     start_relay();
     send_request(session_, *relay_.link, framing_);
 }
@@ -219,7 +219,7 @@ void current_request::send()
 void current_request::start_relay()
 {
     result_.stopwatch.emplace(session_.home().figures, relay_.link->node(), result_.route.choice,
-                              session_.home().loop.now());
+                              session_.now());
     relay_.now = relay_state::status::running;
 }
 
@@ -240,7 +240,7 @@ bool current_request::finish()
         release_signal_slot(session_);
     if ((bypasses_primary_ || work.is_timeout_suspended) && !has_queued(work))
         restart_idle_timeout(session_);
-    if (!session_.transaction.is_open()) work.deferral_limit.reset();
+    if (!session_.transaction.is_open()) work.postponed.reset();
     const bool goes_on = finish_request(session_.client, session_.transaction, work, result_);
     if (long_statement_ && !work.pipeline && !session_.transaction.is_in_request()) [[unlikely]]
         release_long_statement(session_);

@@ -63,7 +63,7 @@ bool is_finished(const session_state& session)
 task<bool> check_state(session_state& session)
 {
     co_await check_session_state(session);
-    session.work().prefetched.clear();
+    session.work().internal.forget_prefetched();
     co_return true;
 }
 
@@ -107,14 +107,18 @@ task<bool> go_idle(session_state& session, bool& is_over)
     is_over =
         is_session_over(session) || session.idle_time.has_expired(session.transaction.is_open());
     if (is_over) return {};
+    // A restore or migration keeps its connections, and so needs one state check for many
+    // statements.
     bool keeps_connections = session.effects.ddl_series.is_under_way() &&
                              session.checkout.shares_connections() &&
                              !session.checkout.links.empty() && !session.transaction.is_open() &&
-                             expects_more_ddl(client, session.work());
+                             session.postpones(fixed_limits.ddl_pause);
     if (session.checkout.shares_connections() && !keeps_connections && !try_release(session))
         return check_state(session);
     if (!session.checkout.shares_connections() && is_state_check_due(session)) [[unlikely]] {
-        keeps_connections = postpones_state_check(client, session.work());
+        // The check only lets the session outlive its connection, so a busy one is spared its cost.
+        keeps_connections =
+            session.cluster().view->leaving < 0 && session.postpones(fixed_limits.state_check);
         if (!keeps_connections) return check_state(session);
     }
     // Read now what a function may have set on a standby, which could be lost while the client is
@@ -156,7 +160,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     }
     // Run the session state check at once if its result was prefetched with the check for catalog
     // changes.
-    if (session.effects.may_have_unknown_state() && !session.work().prefetched.empty() &&
+    if (session.effects.may_have_unknown_state() && session.work().internal.has_prefetched() &&
         !client.is_over() && !session.effects.ddl_series.is_under_way() &&
         is_state_check_due(session)) [[unlikely]]
         return check_state(session);
@@ -174,7 +178,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     switch (framed.type) {
     case request_framing::kind::none: return go_idle(session, is_over);
     case request_framing::kind::terminate:
-        client.log_received(client.input.bytes().first(protocol::frame_header::size));
+        client.log_input(protocol::frame_header::size);
         is_over = true;
         return {};
     case request_framing::kind::broken: is_over = true; return {};

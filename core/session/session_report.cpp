@@ -66,7 +66,7 @@ session_wait wait_of(const session_state& session, session_activity activity)
 void report_pool_use(const session_state& session, session_facts& facts)
 {
     const auto& client = session.client;
-    const auto now = session.home().loop.now();
+    const auto now = session.now();
     facts.wait = wait_of(session, facts.activity);
     if (facts.wait != session_wait::none && facts.activity == session_activity::serving &&
         !session.transaction.is_in_request())
@@ -122,7 +122,7 @@ session_facts facts_of(const session_state& session)
         facts.activity = session.transaction.is_open() ? session_activity::idle_in_transaction
                                                        : session_activity::idle;
         facts.idle_duration = std::chrono::duration_cast<std::chrono::seconds>(
-            session.home().loop.now() - session.idle_time.since());
+            session.now() - session.idle_time.since());
     }
     for (const auto& link : session.checkout.links) facts.links.push_back(link->facts());
     if (session.checkout.reserves_for_currval())
@@ -131,8 +131,8 @@ session_facts facts_of(const session_state& session)
     const bool is_held = session.checkout.paused_since() != clock::time_point{};
     if (const auto* const waits = session.checkout.waits_since(); waits || is_held) {
         const auto since = is_held ? session.checkout.paused_since() : *waits;
-        facts.turn_wait = std::chrono::duration_cast<std::chrono::microseconds>(
-            session.home().loop.now() - since);
+        facts.turn_wait =
+            std::chrono::duration_cast<std::chrono::microseconds>(session.now() - since);
     }
     if (facts.activity == session_activity::serving && session.transaction.is_in_request()) {
         facts.statement = unanswered_text(session.work());

@@ -39,7 +39,7 @@ void look_up_names(const client& client, session_record& record, session_work& w
                    request_message& item)
 {
     if (names_statements(item) && !item.statement->is_sql) {
-        const auto& first = item.statement->facts->first();
+        const auto& first = item.facts()->first();
         auto kept = std::exchange(work.needed_statements, {});
         // A query on pg_prepared_statements needs the statements only when it runs.
         if (!first.lists_statements || item.type == 'B')
@@ -97,10 +97,10 @@ void decode_message(session_state& session, protocol::frame_header header, std::
             note_bind_formats(item.statement, *bind, body);
             if (!item.statement)
                 item.make_extra().unknown_name = significant_part(bind->statement);
-            else if (item.statement->facts && item.statement->facts->first().calls_set_config)
+            else if (item.facts() && item.facts()->first().calls_set_config)
                 item.make_extra().bound = bind_settings(
                     *item.statement, body, session.client.text_rules.ascii_safe_encoding);
-            else if (item.statement->facts && item.statement->facts->uses_process_ids)
+            else if (item.facts() && item.facts()->uses_process_ids)
                 session.ids().look_up_for_bind(item, body);
         }
         break;
@@ -217,8 +217,8 @@ void apply_message(session_work& work, const request_message& item)
 
 bool changes_session_state(const session_record& record, const request_message& item)
 {
-    if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
-    const auto& facts = item.statement->facts->first();
+    if (item.type != 'E' || !item.facts()) return false;
+    const auto& facts = item.facts()->first();
     switch (facts.kind) {
     case statement_kind::prepare:
     case statement_kind::deallocate: return true;

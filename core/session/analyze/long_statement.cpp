@@ -47,8 +47,7 @@ void release_long_statement(session_state& session)
     work.request.items.clear();
     work.names.clear();
     work.judged = nullptr;
-    for (auto* const notes : {&work.parses, &work.executes, &work.bound, &work.described})
-        notes->clear();
+    work.pending.clear();
 }
 
 runtime::task<std::shared_ptr<const routing::analyzed_text>>

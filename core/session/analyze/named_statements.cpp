@@ -67,8 +67,8 @@ bool names_statements(const request_message& item)
 {
     if (!item.statement || (item.type != 'P' && item.type != 'B' && item.type != 'D')) return false;
     if (item.statement->is_sql) return true;
-    if (!item.statement->facts || !item.statement->facts->names_statements) return false;
-    const auto& first = item.statement->facts->first();
+    if (!item.facts() || !item.facts()->names_statements) return false;
+    const auto& first = item.facts()->first();
     return names_prepared_statement(first.kind) || !first.executed.empty() ||
            first.lists_statements;
 }

@@ -52,12 +52,13 @@ void learn_parameter_types(const client& client, const prepared_statement& state
     statement.inferred.learn(description, statement.declared_types, have_same_oids);
 }
 
-void on_parameter_description(session_state& session, server_link& link, std::uint32_t tag,
-                              std::span<const std::byte> description)
+void on_parameter_description(session_state& session, server_link& link,
+                              const protocol::step& reply, std::span<const std::byte> description)
 {
-    const auto* const described = session.work().described.find(tag);
-    if (!described || !*described || !(*described)->infers_types) return;
-    const auto& statement = **described;
+    const auto described =
+        session.work().pending.find(reply, protocol::expected_kind::describe_statement);
+    if (!described || !described->infers_types) return;
+    const auto& statement = *described;
     learn_parameter_types(session.client, statement, description);
     // A description of many thousands of parameters is streamed, so its types are not recorded.
     if (!statement.inferred.are_known()) pin(session, "a long statement");

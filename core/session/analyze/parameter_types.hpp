@@ -21,8 +21,8 @@ void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names
 /// Records the body of a ParameterDescription.
 void learn_parameter_types(const client& client, const prepared_statement& statement,
                            std::span<const std::byte> description);
-/// Records the parameter types in a server's reply to the Describe with this tag.
-void on_parameter_description(session_state& session, server_link& link, std::uint32_t tag,
-                              std::span<const std::byte> description);
+/// Records the parameter types in a server's reply to a Describe.
+void on_parameter_description(session_state& session, server_link& link,
+                              const protocol::step& reply, std::span<const std::byte> description);
 
 }  // namespace pgtorii::core

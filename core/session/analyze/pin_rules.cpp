@@ -110,7 +110,7 @@ void note_unknown_state(session_state& session, server_link& link, uncertainty c
     pin_for_unknown_effects(session, cause);
     if (!needs_effect_analysis(session.client, session.checkout)) return;
     session.effects.note_search_path_change();
-    if (link.node() == session.checkout.main_node()) session.effects.note_unknown_code_on_primary();
+    if (session.is_main(link)) session.effects.note_unknown_code_on_primary();
 }
 
 /// Records on the connection the custom settings that a statement may define, before it is sent.
@@ -133,7 +133,7 @@ void recheck_read_pin(session_state& session, server_link& link,
     const bool may_change = facts.calls_set_config ||
                             (facts.creates_temp && !facts.drops_at_commit) ||
                             (tracker.is_pinned() && (facts.effects_unknown || may_end_pin(facts)));
-    if (!may_change || link.node() != session.checkout.main_node()) return;
+    if (!may_change || !session.is_main(link)) return;
     tracker.doubt_pin();
     mark_unknown_state(session.checkout, session.effects, link, uncertainty::no_facts);
 }
@@ -221,9 +221,7 @@ void show_read_pin(session_state& session)
     const char* reason = session.record.tracker.pinned_by();
     if (!reason && !session.record.settings.is_certain())
         reason = "settings that cannot be replayed";
-    const bool is_relevant =
-        client.mode != config::pool_mode::session ||
-        (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
+    const bool is_relevant = client.mode != config::pool_mode::session || client.balances_reads();
     session.pinning.list_unless_pinned(is_relevant ? reason : nullptr);
 }
 
@@ -231,7 +229,7 @@ void note_effects(session_state& session, server_link& link, const statement_eff
 {
     auto& effects = session.effects;
     auto& pinning = session.pinning;
-    const bool is_main = link.node() == session.checkout.main_node();
+    const bool is_main = session.is_main(link);
     const bool is_main_free = pinning.state_node() < 0;
     if (found.state != 0) {
         if (found.state != statement_effects::recorded_settings)
@@ -240,7 +238,7 @@ void note_effects(session_state& session, server_link& link, const statement_eff
             link.residue.add(residue::permanent_state);
         if (found.leaves(statement_effects::temporary_tables)) {
             note_temporary(session, found);
-            link.catalog_counters.note_known_write(session.home().loop.now());
+            link.catalog_counters.note_known_write(session.now());
         }
         if (found.computes_local_name) {
             link.custom_names.add_computed_locally();

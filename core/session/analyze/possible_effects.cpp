@@ -185,8 +185,7 @@ bool needs_effect_analysis(const client& client, const checkout& checkout)
     if (catalog.is_relied_on()) return true;
     const bool is_trusting =
         client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
-    const bool moves = checkout.shares_connections() ||
-                       (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
+    const bool moves = checkout.shares_connections() || client.balances_reads();
     const bool relies =
         !checkout.is_exclusive &&
         (client.cluster().cache || client.settings->resolve_commits || (moves && !is_trusting));

@@ -21,8 +21,7 @@ request_outline::entry request_outline::statement_named(std::string_view name) c
     if (const auto parsed = statements_.find(name); parsed != statements_.end())
         return parsed->second;
     const auto known = record_.prepared.find(std::string{name});
-    if (!known || !known->facts) return {};
-    return {known->is_sql ? routing::content_of(known->facts) : known->facts};
+    return {known ? facts_run_by(*known) : nullptr};
 }
 
 std::optional<request_outline::entry> request_outline::next()

@@ -50,10 +50,7 @@ std::vector<routing::query_facts_ptr> texts_of_request(const session_work& work,
     std::vector<routing::query_facts_ptr> texts;
     for (const auto& item : work.request.items) {
         if (item.type != 'E' && item.type != 'B') continue;
-        const auto* const run = item.statement.get();
-        const bool is_prepare = run && run->facts && run->is_sql;
-        auto text = run ? run->facts : nullptr;
-        if (is_prepare) text = routing::content_of(run->facts);
+        auto text = item.statement ? facts_run_by(*item.statement) : nullptr;
         if (item.type == 'B' || texts.empty() || texts.back() != text)
             texts.push_back(std::move(text));
     }
@@ -75,7 +72,7 @@ task<bool> refresh_facts(session_state& session, const std::vector<routing::quer
         const auto fetched = co_await look_up_in_memcached(session, {}, hashed_name({}));
         if (fetched.what == shared_results::lookup_result::kind::being_written) co_return false;
     }
-    const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
+    const auto until = session.now() + session.client.settings->catalog_wait_timeout;
     for (const auto& each : texts) {
         while (each && lacks_facts(session, each)) {
             if (!co_await wait_for_facts(session, each, until)) break;

@@ -133,7 +133,7 @@ task<bool> find_server(session_state& session, request_route& route,
 task<bool> begin_on_next_primary(session_state& session)
 {
     auto& client = session.client;
-    const auto until = session.home().loop.now() + client.settings->failover_hold_timeout;
+    const auto until = session.now() + client.settings->failover_hold_timeout;
     while (co_await session.checkout.wait_for_primary(until)) {
         auto* const link = co_await move_to_next_primary(session);
         if (!link) co_return false;
@@ -142,7 +142,7 @@ task<bool> begin_on_next_primary(session_state& session)
         const int node = link->node();
         const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
         drop_connection(session, *link);
-        if (!is_lost || session.home().loop.now() >= until) break;
+        if (!is_lost || session.now() >= until) break;
         (void)co_await is_gone(client, session.checkout, node);
     }
     client.refuse(rolled_back_error(session.work().reads.lost_node));
@@ -159,8 +159,7 @@ task<bool> handle_lost_primary(session_state& session, request_route& route,
         !session.transaction.is_in_request() || session.work().retry_buffer.is_retrying();
     const bool is_unstarted = std::exchange(search.is_unstarted_transaction, false);
     const bool may_move = is_unstarted || (is_unsent && may_move_transaction(session));
-    if (!may_move || session.home().loop.now() >= search.until)
-        co_return reroute(session, route, {});
+    if (!may_move || session.now() >= search.until) co_return reroute(session, route, {});
     (void)co_await is_gone(session.client, session.checkout,
                            route.node);  // lets the health check detect the failure
     bool is_moved = false;
@@ -208,8 +207,7 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
         co_return link;
     expect_computed_names(session);
     const bool only_defines = only_defines_custom_settings(session);
-    connection_search search{.until =
-                                 session.home().loop.now() + client.settings->failover_hold_timeout,
+    connection_search search{.until = session.now() + client.settings->failover_hold_timeout,
                              .is_read = is_read_for_any_standby(route.choice.reason)};
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;

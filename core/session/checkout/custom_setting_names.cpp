@@ -30,8 +30,8 @@ bool contains_begin(const routing::query_facts_ptr& facts)
 bool is_in_transaction(const transaction& transaction, const session_work& work)
 {
     return transaction.status() != 'I' || contains_begin(work.request.facts) ||
-           std::ranges::any_of(work.request.items, [](const request_message& item) {
-               return item.statement && contains_begin(item.statement->facts);
+           work.request.has_message([](const request_message& item) {
+               return item.statement && contains_begin(item.facts());
            });
 }
 
@@ -102,7 +102,7 @@ bool would_pin_to_foreign_settings(const session_state& session, const server_li
     };
     if (work.request.items.empty()) add(work.request.facts);
     for (const auto& item : work.request.items) {
-        if (item.statement && item.type == 'P') add_snapshot(item.statement->facts);
+        if (item.statement && item.type == 'P') add_snapshot(item.facts());
         if (!item.statement || (item.type != 'B' && item.type != 'E')) continue;
         add(item.bound_statement()->facts);
         names.add(std::span<const routing::assignment>{item.bound_statement()->bound_assignments},
@@ -160,10 +160,9 @@ bool cannot_see_custom_settings(const transaction& transaction, const session_wo
     if (!work.request.has_end) return false;
     return std::ranges::all_of(work.request.items, [&](const request_message& item) {
         const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
-        if (item.statement && item.statement->facts && only_prepares) return true;
-        if (item.statement && item.statement->facts &&
-            (item.statement->facts->if_assigned ||
-             item.statement->facts->first().only_defines_settings) &&
+        if (item.facts() && only_prepares) return true;
+        if (item.facts() &&
+            (item.facts()->if_assigned || item.facts()->first().only_defines_settings) &&
             (item.type == 'P' || item.type == 'D'))
             return true;
         if (item.statement) return cannot_observe(item.bound_statement()->facts);
@@ -174,7 +173,7 @@ bool cannot_see_custom_settings(const transaction& transaction, const session_wo
 bool has_run_only_settings(const session_state& session, const server_link& link)
 {
     const auto& record = session.record;
-    return session.transaction.status() != 'I' && link.node() == session.checkout.main_node() &&
+    return session.transaction.status() != 'I' && session.is_main(link) &&
            link.node() == session.cluster().view->primary && !must_keep_connection(session, link) &&
            record.settings.is_certain() && !session.transaction.may_have_written() &&
            !uses_earlier_portal(session.work()) && !record.settings.has_savepoint() &&
@@ -278,7 +277,7 @@ void expect_computed_names(session_state& session)
     };
     if (session.work().request.items.empty()) expect(session.work().request.facts);
     for (const auto& item : session.work().request.items) {
-        if (item.statement) expect(item.statement->facts);
+        if (item.statement) expect(item.facts());
     }
 }
 

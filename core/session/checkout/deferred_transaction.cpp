@@ -33,15 +33,14 @@ bool is_unstarted_transaction(const session_state& session)
 
 bool has_deferral_expired(session_state& session)
 {
-    auto& client = session.client;
     auto& work = session.work();
-    if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
+    if (work.postponed.is_running()) return false;
     const bool is_for_standby =
         session.transaction.has_read_elsewhere() || session.transaction.expects_standby_only();
     const auto limit = is_for_standby ? fixed_limits.deferred_read : fixed_limits.deferred_begin;
-    if (client.home.loop.now() - work.transaction_began >= limit) return true;
-    client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), limit);
-    return false;
+    if (session.now() - work.transaction_began >= limit) return true;
+    work.postponed.reset();
+    return !session.postpones(limit);
 }
 
 void begin_during_read(session_state& session)

@@ -59,7 +59,7 @@ bool may_reset_in_transaction(session_state& session, const server_link& link)
     const auto& statement = facts->first();
     return (statement.kind == routing::statement_kind::select || routing::writes_rows(statement)) &&
            !may_notice_reset_statements(session.record, statement) &&
-           !possible_effects(session, facts, link.node() == session.checkout.main_node())
+           !possible_effects(session, facts, session.is_main(link))
                 .leaves(~unsigned{statement_effects::sequence_values});
 }
 

@@ -31,8 +31,7 @@ bool continues_after_commit(const session_work& work)
         return facts && facts->is_multi() && std::ranges::any_of(facts->statements, commits);
     }
     const auto end = std::ranges::find_if(work.request.items, [](const request_message& each) {
-        return each.type == 'E' && each.statement && each.statement->facts &&
-               commits(each.statement->facts->first());
+        return each.type == 'E' && each.facts() && commits(each.facts()->first());
     });
     return end != work.request.items.end() &&
            std::any_of(end + 1, work.request.items.end(),
@@ -46,17 +45,15 @@ const routing::statement_facts* first_statement_of(const session_work& work,
     if (framing.type == request_framing::kind::query) return &work.request.facts->first();
     const auto first = std::ranges::find_if(
         work.request.items, [](const request_message& item) { return item.type != 'C'; });
-    const bool is_known =
-        first != work.request.items.end() && first->statement && first->statement->facts;
-    return is_known ? &first->statement->facts->first() : nullptr;
+    const bool is_known = first != work.request.items.end() && first->facts();
+    return is_known ? &first->facts()->first() : nullptr;
 }
 
 /// Returns true if a server would answer the statement with 25P02 in a failed transaction.
 bool is_ignored_after_failure(const routing::statement_facts& statement)
 {
     return statement.kind != statement_kind::unparsed && statement.kind != statement_kind::empty &&
-           statement.kind != statement_kind::rollback_to_savepoint &&
-           !ends_transaction(statement) && statement.destination != routing::destination::local;
+           !ends_failed_state(statement) && statement.destination != routing::destination::local;
 }
 
 /// Answers the Close messages that a request begins with, and leaves the rest as the request.
@@ -71,7 +68,7 @@ void answer_leading_closes(session_state& session, request_framing& framing)
         bytes += item.total;
     }
     if (bytes == 0) return;
-    client.log_received(client.input.bytes().first(bytes));
+    client.log_input(bytes);
     client.send_replies();
     client.input.consume(bytes);
     framing.bytes -= bytes;
@@ -102,7 +99,7 @@ bool answer_without_server(session_state& session, const request_framing& framin
                              work.request.items.front().type == 'B');
     if (!end && !must_report && !is_ignored) return false;
 
-    client.log_received(client.input.bytes().first(framing.bytes));
+    client.log_input(framing.bytes);
     const auto lost = transaction.take_unreported_loss();
     const auto error = lost ? take_loss_error(client, *lost) : failed_transaction_error();
     if (is_ignored || must_report)
@@ -125,7 +122,7 @@ bool refuse_work_after_commit(session_state& session, request_framing& framing)
     if (!continues_after_commit(session.work())) return false;
     const auto lost = session.transaction.take_unreported_loss();
     if (!lost) return false;
-    client.log_received(client.input.bytes().first(framing.bytes));
+    client.log_input(framing.bytes);
     client.send_error(take_loss_error(client, *lost));
     skip_request(session, framing);
     return true;

@@ -26,7 +26,7 @@ bool has_replayed_ddl(const client& client, server_link& link, clock::time_point
 bool must_discard_plans(const session_state& session, server_link& link)
 {
     const auto hidden_at = session.client.catalog().name_hidden_at();
-    const bool is_standby = link.node() != session.checkout.main_node();
+    const bool is_standby = !session.is_main(link);
     if (link.plan_age.is_current(hidden_at, is_standby)) [[likely]]
         return false;
     // DISCARD takes a snapshot, so it must not precede SET TRANSACTION or LOCK.
@@ -41,7 +41,7 @@ runtime::task<bool> discard_outdated_plans(session_state& session, server_link& 
 {
     const auto now = clock::now();
     const bool has_ddl =
-        link.node() == session.checkout.main_node() ||
+        session.is_main(link) ||
         has_replayed_ddl(session.client, link, session.client.catalog().name_hidden_at());
     internal_messages{session.home(), link}.run("DISCARD PLANS").sync().send();
     if (!co_await finish_internal(session, link)) co_return false;

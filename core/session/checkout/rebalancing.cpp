@@ -37,7 +37,7 @@ bool is_far_behind(const cluster_context& cluster, int to, int from)
 /// Aurora's discovered readers report no LSN, and take the place of its reader endpoint.
 bool is_reader_endpoint(const ha::cluster_view& view, int node)
 {
-    const auto& server = view.nodes[static_cast<std::size_t>(node)];
+    const auto& server = view.at(node);
     return server.may_be_several || (server.is_discovered && server.replay_lsn == 0);
 }
 
@@ -72,9 +72,8 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
     const auto until = cluster.loop.now() + limit;
     const auto ticket = cluster.causal.request();
     // The primary serves the reads of a standby that lags too much.
-    const bool has_read_there =
-        !is_reader_endpoint(*cluster.view, from) &&
-        !client.rules()->is_late(cluster.view->nodes[static_cast<std::size_t>(from)]);
+    const bool has_read_there = !is_reader_endpoint(*cluster.view, from) &&
+                                !client.rules()->is_late(cluster.view->at(from));
     std::uint64_t seen_lsn = 0;
     do {
         if (cluster.balance_epoch() != epoch) break;

@@ -150,8 +150,8 @@ bool is_exchangeable(const session_state& session, const server_link& link)
 
 bool must_close_connection(const session_state& session, const server_link& link)
 {
-    const bool is_closed = session.checkout.rejects_connections(link.node()) &&
-                           link.node() != session.checkout.main_node();
+    const bool is_closed =
+        session.checkout.rejects_connections(link.node()) && !session.is_main(link);
     const auto& view = *session.cluster().view;
     if (view.is_current(link.node(), link.node_generation))
         return is_closed && is_exchangeable(session, link);
@@ -204,7 +204,7 @@ void release_idle_connections(session_state& session)
     const bool are_plans_private = session.effects.take_private_plans();
     for (auto& link : checkout.links) {
         link->last_holder = session.client.identity();
-        link->returned_at = session.home().loop.now();
+        link->returned_at = session.now();
         if (are_plans_private) link->residue.add(residue::private_plans);
         if (!link->watches_catalog()) [[unlikely]]
             link->watch_catalog(session.client.catalog());

@@ -61,7 +61,7 @@ bool only_resets_settings(const session_work& work, const std::vector<std::strin
     };
     if (work.request.items.empty()) return is_reset(work.request.facts);
     return std::ranges::all_of(work.request.items, [&is_reset](const request_message& item) {
-        return !item.statement || is_reset(item.statement->facts);
+        return !item.statement || is_reset(item.facts());
     });
 }
 
@@ -72,8 +72,8 @@ bool is_served_without_setting(client& client, session_record& record, const ses
 {
     auto error = *work.internal.last_error();
     error.severity = "ERROR";
-    if (!work.refused_setting.empty()) {
-        const auto lost = record.settings.give_up(work.refused_setting);
+    if (!work.internal.refused_setting().empty()) {
+        const auto lost = record.settings.give_up(work.internal.refused_setting());
         if (only_resets_settings(work, lost)) {
             if (lost.empty()) record.settings.forget_identity();
             return true;

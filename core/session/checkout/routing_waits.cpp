@@ -62,7 +62,7 @@ task<request_route> wait_to_route(session_state& session, request_framing& frami
     auto& work = session.work();
     auto& client = session.client;
     auto route = analyze_and_route(session, framing);
-    auto start = session.home().loop.now();
+    auto start = session.now();
     auto replay_start = start;  // catalog lookups do not use up causal_reads_timeout
     bool is_causal_waiter = false;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
@@ -75,15 +75,15 @@ task<request_route> wait_to_route(session_state& session, request_framing& frami
                                        {.ends_at = interruption::cancel});
         } else if (must_review_node(session)) {
             co_await review_balanced_node(session);
-            start = replay_start = session.home().loop.now();
+            start = replay_start = session.now();
         } else if (work.request.question) {
             const auto until = start + client.settings->catalog_wait_timeout;
             ++work.lookup_count;
             work.request.has_waited =
                 !co_await wait_for_facts(session, work.request.question, until);
-            replay_start = session.home().loop.now();
-        } else if (const auto left = replay_start + client.settings->causal_reads_timeout -
-                                     session.home().loop.now();
+            replay_start = session.now();
+        } else if (const auto left =
+                       replay_start + client.settings->causal_reads_timeout - session.now();
                    left.count() <= 0) {
             work.request.has_waited = true;
         } else if (was_causal_waiter) {

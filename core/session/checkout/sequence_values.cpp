@@ -67,7 +67,7 @@ bool are_values_unwanted(session_state& session, const server_link& link)
     if (!is_alone || !link.residue.has(residue::foreign_sequences) || pool.reserves_for_currval ||
         session.pinning.is_pinned())
         return false;
-    return session.home().loop.now() - link.previous_holder_left < recently &&
+    return session.now() - link.previous_holder_left < recently &&
            session.checkout.count_discard_for_call();
 }
 
@@ -110,19 +110,15 @@ void discard_sequences_before_request(session_state& session, server_link& link)
     if (session.work().request.is_single_statement && session.work().request.plain_read) return;
     // DISCARD takes a snapshot, so it must follow such statements, inside the request.
     const auto precedes_snapshot = [](const request_message& item) {
-        const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
-        return facts && (changes_characteristics(facts->first()) ||
-                         facts->first().kind == routing::statement_kind::lock);
+        return item.is(routing::statement_kind::begin) ||
+               (item.facts() && must_precede_snapshot(item.facts()->first()));
     };
-    if (link.status == 'T' && std::ranges::any_of(session.work().request.items, precedes_snapshot))
-        return;
-    const bool is_needed =
-        std::ranges::any_of(session.work().request.items, [&](const request_message& item) {
-            const bool prepares = item.type == 'P' || item.type == 'B';
-            const bool may_run = item.type == 'E' || (prepares && !session.work().request.has_end);
-            return may_run && item.statement && item.statement->facts &&
-                   must_discard_sequences(session, link, item.statement->facts);
-        });
+    if (link.status == 'T' && session.work().request.has_message(precedes_snapshot)) return;
+    const bool is_needed = session.work().request.has_message([&](const request_message& item) {
+        const bool prepares = item.type == 'P' || item.type == 'B';
+        const bool may_run = item.type == 'E' || (prepares && !session.work().request.has_end);
+        return may_run && item.facts() && must_discard_sequences(session, link, item.facts());
+    });
     if (!is_needed) return;
     internal_messages{session.home(), link}.run("DISCARD SEQUENCES").sync().send();
 }

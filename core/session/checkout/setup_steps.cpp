@@ -179,12 +179,12 @@ bool blocks_pipeline(setup_step step, session_state& session, server_link& link)
         return !session.checkout.is_exclusive && !client.settings->allow_empty_custom_settings &&
                !link.custom_names.is_subset_of(session.record.custom_names);
     case setup_step::outdated_plans:
-        return link.node() == session.checkout.main_node()
+        return session.is_main(link)
                    ? !link.plan_age.is_current(client.catalog().name_hidden_at(), false)
                    : when_due(step, session, link) != due::never;
     case setup_step::custom_settings: return lacks_custom_settings(session, link);
     case setup_step::prepared_statements: {
-        if (replaces_unnamed(work.request.items)) return false;
+        if (work.request.replaces_unnamed()) return false;
         const auto& statement = *work.request.items.front().statement;
         // The result type is not checked in a failed transaction, which a queued request may end.
         return (statement.name.empty() && work.pipeline->has_replaced_unnamed()) ||
@@ -276,8 +276,7 @@ task<connection_readiness> replay_state(session_state& session, server_link& lin
 {
     auto& work = session.work();
     auto& client = session.client;
-    work.internal.take_error();
-    work.refused_setting.clear();
+    work.internal.forget_error();
     // Wait for pending internal work, such as a ROLLBACK or a cancel request.
     const bool serves_request = session.transaction.is_in_request() && link.ledger.awaits_sync();
     const auto is_free = [&link, serves_request] {
@@ -302,8 +301,7 @@ task<connection_readiness> replay_state(session_state& session, server_link& lin
             step == setup_step::standby_part && !link.is_broken() && link.ledger.is_idle();
         co_return is_healthy ? connection_readiness::not_shareable : connection_readiness::lost;
     }
-    const bool is_usable =
-        link.node() == session.checkout.main_node() || (!link.is_broken() && link.ledger.is_idle());
+    const bool is_usable = session.is_main(link) || (!link.is_broken() && link.ledger.is_idle());
     co_return is_usable ? connection_readiness::ready : connection_readiness::lost;
 }
 

@@ -183,7 +183,7 @@ bool may_use_channels(session_state& session)
     if (work.request.items.empty()) return !is_unrelated(work.request.facts);
     return !std::ranges::all_of(work.request.items, [&](const request_message& item) {
         return item.type == 'S' || item.type == 'C' ||
-               (item.statement && is_unrelated(item.statement->facts));
+               (item.statement && is_unrelated(item.facts()));
     });
 }
 

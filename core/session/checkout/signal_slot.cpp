@@ -1,5 +1,6 @@
 #include "core/session/checkout/signal_slot.hpp"
 
+#include "core/session/analyze/analyze.hpp"
 #include "core/session/parts/connections.hpp"
 #include "protocol/byte_reader.hpp"
 #include "routing/sql/process_ids.hpp"
@@ -24,15 +25,12 @@ bool is_signal_request(const client& client, const session_work& work,
                        const request_framing& framing)
 {
     if (!framing.is_whole || !framing.has_end) return false;
-    if (framing.type == request_framing::kind::query) {
-        const auto text = protocol::as_text(
-            client.input.bytes().first(framing.bytes).subspan(protocol::frame_header::size));
-        return only_signals(work.request.facts, text.substr(0, text.find('\0')));
-    }
+    if (framing.type == request_framing::kind::query)
+        return only_signals(work.request.facts, *whole_query_text(client.unread()));
     return !work.request.items.empty() && work.request.items.back().type == 'S' &&
            std::ranges::all_of(work.request.items, [](const request_message& item) {
                return item.type == 'S' ||
-                      (item.statement && only_signals(item.statement->facts, item.statement->text));
+                      (item.statement && only_signals(item.facts(), item.statement->text));
            });
 }
 

@@ -237,7 +237,7 @@ task<check_result> check_all_state(session_state& session, server_link& link)
     if (!custom) co_return check_result::no_answer;
     const bool is_standby = link.residue.has(residue::unknown_state)
                                 ? link.residue.has_unknown_standby_state()
-                                : link.node() != session.checkout.main_node();
+                                : !session.is_main(link);
     // Assume no unlisted settings on a standby: code that is seen to call set_config() goes to the
     // primary.
     const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
@@ -361,7 +361,7 @@ bool is_check_worthwhile(const session_state& session)
 {
     if (session.checkout.shares_connections()) return true;
     return !session.checkout.is_exclusive && !session.record.tracker.is_pinned_for_certain() &&
-           (!session.pinning.has_state() || !session.work().prefetched.empty());
+           (!session.pinning.has_state() || session.work().internal.has_prefetched());
 }
 
 }  // namespace
@@ -415,7 +415,7 @@ void save_state_rows(session_work& work, server_link& link, state_prefetch sent,
         if (!routing::read_row(std::as_bytes(std::span{each}), value)) return;
         results.emplace_back(value[0]);
     }
-    if (sent.reads_names) work.prefetched.emplace_back(sent.queries[1], results[1]);
+    if (sent.reads_names) work.internal.prefetch(sent.queries[1], results[1]);
     const auto values = rows.subspan(results.size());
     if (sent.source == both) {
         link.listed_settings.remember(link.settings, values, results.back());
@@ -425,24 +425,7 @@ void save_state_rows(session_work& work, server_link& link, state_prefetch sent,
         if (!list) return;  // the state check will run the full query
         insert_settings(results.front(), *list);
     }
-    work.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
-}
-
-bool postpones_state_check(client& client, session_work& work)
-{
-    if (client.cluster().view->leaving >= 0) return false;
-    if (!work.deferral_limit)
-        client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred),
-                             fixed_limits.state_check);
-    return !work.deferral_limit->has_passed();
-}
-
-bool expects_more_ddl(client& client, session_work& work)
-{
-    const auto pause = fixed_limits.ddl_pause;
-    if (!work.deferral_limit)
-        client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), pause);
-    return !work.deferral_limit->has_passed();
+    work.internal.prefetch(std::move(sent.full_query), std::move(results.front()));
 }
 
 task<> check_session_state(session_state& session)
@@ -458,7 +441,7 @@ task<> check_session_state(session_state& session)
         primary && checks_all && !session.effects.search_path_may_differ() &&
         is_pinned_by_temp_tables(session.pinning, session.effects)) {
         // The check for catalog changes has just found the temporary tables.
-        if (!session.work().prefetched.empty()) co_return;
+        if (session.work().internal.has_prefetched()) co_return;
         const auto state =
             co_await run_state_query(session, *primary, state_query(pinning::temporary_tables, {}));
         if (!state || !parse_state_report(*state).found.empty()) co_return;

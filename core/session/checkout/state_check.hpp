@@ -16,13 +16,6 @@ namespace pgtorii::core {
 
 /// Returns true if a state check should run now that the client pauses.
 bool is_state_check_due(const session_state& session);
-/// In session pooling, returns true until the client has paused for a while or a switchover has
-/// begun. The check only lets the session outlive its connection, so a busy one is spared its cost.
-/// Arms a timer.
-bool postpones_state_check(client& client, session_work& work);
-/// Returns true for a moment after each request of a restore or migration, which keeps its
-/// connections and so needs one state check for many statements. Arms a timer.
-bool expects_more_ddl(client& client, session_work& work);
 /// Queries that answer a session state check ahead of time, in the round trip of the check for
 /// catalog changes.
 struct state_prefetch {

@@ -46,8 +46,8 @@ task<bool> replay_in_one_batch(session_state& session, server_link& link,
     const auto& names = session.record.custom_names;
     const bool is_idle = link.status == 'I';
     const auto defining = is_idle ? link.custom_names.statement_for(names) : std::string{};
-    const bool asks_isolation = is_idle && link.isolation == link_isolation::unknown &&
-                                link.node() != session.checkout.main_node();
+    const bool asks_isolation =
+        is_idle && link.isolation == link_isolation::unknown && !session.is_main(link);
     {
         const server_link::scoped_cork cork{link};
         for (const auto& each : statements) send_internal_query(home, link, each);
@@ -77,7 +77,7 @@ task<bool> replay_one_by_one(session_state& session, server_link& link, bool dis
     statements.emplace(statements.begin(), discards_all ? "DISCARD ALL" : "DISCARD PLANS");
     for (const auto& each : statements) {
         if (co_await run_internal(session, link, each)) continue;
-        session.work().refused_setting = each;
+        session.work().internal.note_refused_setting(each);
         co_return false;
     }
     co_return true;

@@ -23,7 +23,7 @@ using statement_id_list = std::vector<std::uint64_t>;
 /// Returns true if the request also has a Describe for the statement of this Bind.
 bool is_described_in_request(const session_work& work, const request_message& bind)
 {
-    return std::ranges::any_of(work.request.items, [&bind](const request_message& item) {
+    return work.request.has_message([&bind](const request_message& item) {
         return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
     });
 }
@@ -249,7 +249,9 @@ task<bool> describe_sql_statements(session_state& session)
         if (holder == links.end() || statement->inferred.are_known()) continue;
         auto& link = **holder;
         internal_messages{session.home(), link}
-            .describe_statement(statement->link_name(), session.work().described.add(statement))
+            .describe_statement(
+                statement->link_name(),
+                session.work().pending.add(protocol::expected_kind::describe_statement, statement))
             .sync()
             .send();
         // If its table is gone, the error follows the ParameterDescription.
@@ -267,7 +269,7 @@ bool must_check_result_type(session_state& session, const request_framing& frami
                item.statement->described_on != link.connected_at;
     };
     return (session.checkout.shares_connections() ||
-            std::ranges::any_of(session.work().request.items, is_from_elsewhere)) &&
+            session.work().request.has_message(is_from_elsewhere)) &&
            session.transaction.status() != 'E' &&
            find_unverified_result_type(session.record, session.work(), link) != nullptr;
 }

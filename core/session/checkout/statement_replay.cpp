@@ -85,11 +85,10 @@ void replay_named(session_state& session, server_link& link, const request_messa
 {
     auto& record = session.record;
     if (!names_statements(item)) return;
-    const bool are_listed =
-        item.statement->facts && item.statement->facts->first().lists_statements;
+    const bool are_listed = item.facts() && item.facts()->first().lists_statements;
     const auto needed = item.statement->is_sql ? std::vector{item.statement} : item.extra().named;
     const bool replays_all = must_replay_all(record, link, needed, are_listed);
-    const bool runs_them = item.statement->is_sql || !needs_only_name(*item.statement->facts);
+    const bool runs_them = item.statement->is_sql || !needs_only_name(*item.facts());
     for (const auto& each : needed) {
         if (!replays_all && !lacks_statement(record, link, *each, each->name)) continue;
         replay_in_request(session, link, runs_them ? *each : placeholder_for(record, *each));
@@ -133,7 +132,8 @@ void replay_statement(session_state& session, server_link& link,
         settings_switch_for(session.record, session.transaction, link, statement);
     out.to(consumer::replay).run_each(switching.apply);
     out.parse(name, statement.text, statement.parameter_types(),
-              session.work().parses.add(std::make_shared<prepared_statement>(statement)));
+              session.work().pending.add(protocol::expected_kind::parse,
+                                         std::make_shared<prepared_statement>(statement)));
     out.run_each(switching.restore);
     if (auto& ids = session.work().unpreparable_statements;
         std::ranges::count(ids, statement.id) > 0) {
@@ -300,7 +300,7 @@ void close_dropped_statements(session_home& home, const session_record& record, 
 void prepare_for_message(session_state& session, server_link& link, const request_message& item)
 {
     // A plain read names no other statement, and advances no sequence.
-    const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
+    const auto* const facts = item.facts().get();
     const bool needs_checks = facts && !facts->is_plain_read;
     if (needs_checks && !link.ledger.is_skipping()) {
         // Close other sessions' statements that the SQL could see. For a portal, that was done
@@ -319,7 +319,7 @@ void prepare_for_message(session_state& session, server_link& link, const reques
             internal_messages out{session.home(), link, consumer::lost_commit};
             out.run("ROLLBACK").run("pgtorii: the transaction of this COMMIT was lost").send();
         }
-        if (item.type == 'E' && link.node() == session.checkout.main_node() &&
+        if (item.type == 'E' && session.is_main(link) &&
             needs_earlier_snapshot(session.record, session.transaction, *facts))
             take_snapshot_in_request(session.home(), link);
         if (facts->uses_process_ids && item.type == 'E') {
@@ -337,8 +337,7 @@ void prepare_for_message(session_state& session, server_link& link, const reques
             .run_portal(*item.statement, *arguments)
             .send();
     }
-    if (needs_checks && item.type == 'E' &&
-        must_discard_sequences(session, link, item.statement->facts))
+    if (needs_checks && item.type == 'E' && must_discard_sequences(session, link, item.facts()))
         discard_sequences_in_request(session.home(), link);
 }
 

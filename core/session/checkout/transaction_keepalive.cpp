@@ -45,15 +45,12 @@ void stop_timeout(session_state& session)
 
 void suspend_idle_timeout(session_state& session)
 {
-    auto& work = session.work();
-    auto& home = session.home();
-    if (session.transaction.is_deferred()) {
+    const auto& postponed = session.work().postponed;
+    if (session.transaction.is_deferred())
         begin_during_read(session);
-    } else if (!work.deferral_limit) {
-        home.loop.arm(work.deferral_limit.emplace(session.client.events, event_deferred),
-                      interval_for(session.record, session.checkout.main_connection()));
-    }
-    if (!work.deferral_limit || work.deferral_limit->has_passed()) stop_timeout(session);
+    else if (!postponed.has_begun())
+        (void)session.postpones(interval_for(session.record, session.checkout.main_connection()));
+    if (!postponed.is_running()) stop_timeout(session);
 }
 
 void suspend_short_timeout(session_state& session)

@@ -91,8 +91,8 @@ bool is_changing_settings(const session_work& work)
         return facts && std::ranges::any_of(facts->statements, changes_session);
     };
     if (work.progress.is_query()) return changes(work.request.facts);
-    return std::ranges::any_of(work.request.items, [&changes](const request_message& item) {
-        return item.type == 'E' && item.statement && changes(item.statement->facts);
+    return work.request.has_message([&changes](const request_message& item) {
+        return item.type == 'E' && item.statement && changes(item.facts());
     });
 }
 
@@ -111,7 +111,7 @@ task<bool> wait_until_gone(client& client, checkout& checkout, int node, clock::
     const auto is_down = [&, node] {
         const auto& view = *client.cluster().view;
         return !view.is_valid(node) || checkout.rejects_connections(node) ||
-               view.nodes[static_cast<std::size_t>(node)].is_doubtful;
+               view.at(node).is_doubtful;
     };
     co_return co_await client.wait_until(is_down, {.limit = limit, .watches_view = true}) ==
         wait_result::done;
@@ -234,7 +234,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
         server_error && !is_main &&
         classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     if (is_conflict) remember_interrupted_fetch(client, session.record, work);
-    const auto lost_at = session.home().loop.now();
+    const auto lost_at = session.now();
     track_unfinished_writes(session, link);
     bool is_terminated_by_admin = false;
     if (!server_error) {
@@ -326,9 +326,9 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
 const routing::statement_facts* transaction_end_of_request(const session_work& work)
 {
     if (work.request.items.empty()) return transaction_end_of_query(work);
-    if (std::ranges::count(work.request.items, 'E', &request_message::type) != 1) return nullptr;
-    const auto& run = std::ranges::find(work.request.items, 'E', &request_message::type)->statement;
-    const auto* const facts = run && run->facts ? &run->facts->first() : nullptr;
+    if (work.request.count('E') != 1) return nullptr;
+    const auto& text = work.request.find('E')->facts();
+    const auto* const facts = text ? &text->first() : nullptr;
     return facts && ends_transaction(*facts) && !facts->chain ? facts : nullptr;
 }
 

@@ -12,17 +12,6 @@ namespace pgtorii::core {
 
 /// Limits the wait for a server that has closed a connection to show that it is shutting down.
 inline constexpr std::chrono::milliseconds node_status_wait{500};
-inline bool ends_transaction(const routing::statement_facts& facts)
-{
-    return facts.kind == routing::statement_kind::commit ||
-           facts.kind == routing::statement_kind::rollback ||
-           facts.kind == routing::statement_kind::prepare_transaction;
-}
-/// Returns true for COMMIT and PREPARE TRANSACTION.
-inline bool commits(const routing::statement_facts& facts)
-{
-    return ends_transaction(facts) && facts.kind != routing::statement_kind::rollback;
-}
 /// Waits briefly, and returns true if the node fails its health check or rejects connections. The
 /// error alone is ambiguous, because a shutdown and pg_terminate_backend() send the same one.
 runtime::task<bool> is_gone(client& client, checkout& checkout, int node);

@@ -48,7 +48,7 @@ void skip_request(session_state& session, const request_framing& framing)
     if (!client.last_sqlstate().empty()) record_refusal(client, session.record);
     // As on a server, the unnamed statement does not survive a Query or a Parse that has failed.
     const bool replaces_statement =
-        has_query || std::ranges::any_of(work.request.items, [](const request_message& item) {
+        has_query || work.request.has_message([](const request_message& item) {
             return item.type == 'P' && item.name_bytes == 0;
         });
     if (replaces_statement && !client.last_sqlstate().empty())

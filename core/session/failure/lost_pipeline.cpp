@@ -45,8 +45,7 @@ void fail_queued(session_state& session)
             transaction.end_lost();
         client.send_error(error_of_loss(situation, lost->node()));
         skip_request(session, queued.framing());
-        if (replaces_unnamed(queued.request.items))
-            drop_unnamed_objects(session.record, session.work());
+        if (queued.request.replaces_unnamed()) drop_unnamed_objects(session.record, session.work());
     }
 }
 

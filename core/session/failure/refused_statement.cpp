@@ -21,7 +21,7 @@ task<request_outcome> fail_if_canceled(session_state& session, const request_fra
     auto& client = session.client;
     if (!client.is_over()) {
         if (!client.wants_cancel) co_return request_outcome::pending;
-        client.log_received(client.input.bytes().first(framing.bytes));
+        client.log_input(framing.bytes);
         client.refuse({});
     }
     co_return co_await fail_request(session, framing);

@@ -57,9 +57,10 @@ task<std::optional<routing::effect_check>> check_effects(session_state& session,
     std::array<std::string_view, 1> value;
     if (!result || rows.size() < 2 || !routing::read_row(std::as_bytes(std::span{rows[1]}), value))
         co_return std::nullopt;
-    session.work().prefetched.emplace_back(routing::queries::effect_check, value[0]);
+    session.work().internal.prefetch(std::string{routing::queries::effect_check},
+                                     std::string{value[0]});
     save_state_rows(session.work(), link, std::move(state), std::span{rows}.subspan(2));
-    co_return link.catalog_counters.take(value[0], session.home().loop.now());
+    co_return link.catalog_counters.take(value[0], session.now());
 }
 
 /// Returns true if the transaction may have changed the catalog, whose entries are then stale.

@@ -2,6 +2,7 @@
 
 #include "core/cache/cache_key.hpp"
 #include "core/cache/query_cache.hpp"
+#include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
@@ -92,9 +93,7 @@ std::optional<cacheable_read> read_of(const client& client, const session_work& 
     if (framing.type == request_framing::kind::extended)
         return read_of_extended_request(client, work);
     if (framing.type != request_framing::kind::query) return std::nullopt;
-    const auto bytes = client.unread().first(framing.bytes);
-    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, framing.bytes - 5};
-    return cacheable_read{.facts = &work.request.facts, .sql = body.substr(0, body.find('\0'))};
+    return cacheable_read{.facts = &work.request.facts, .sql = *whole_query_text(client.unread())};
 }
 
 /// Returns true if the transaction is known to be READ COMMITTED.
@@ -155,8 +154,8 @@ void update_portals(session_state& session, const cacheable_read& read)
     if (session.client.settings->load_balance_driver_transactions)
         note_tables(session, *read.facts, false);
     if (!read.statement) return;
-    const auto bind = std::ranges::find(work.request.items, 'B', &request_message::type);
-    work.portals.open_cached(bind->statement, read.arguments, session.checkout.main_node());
+    work.portals.open_cached(work.request.find('B')->statement, read.arguments,
+                             session.checkout.main_node());
 }
 
 /// Appends the replies that a server would have sent.

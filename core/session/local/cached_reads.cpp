@@ -63,7 +63,7 @@ bool may_wait_for(const client& client, int node)
 {
     const auto& view = *client.cluster().view;
     auto& loop = client.home.loop;
-    return view.is_valid(node) && !view.nodes[static_cast<std::size_t>(node)].may_be_several &&
+    return view.is_valid(node) && !view.at(node).may_be_several &&
            client.settings->causal_reads_timeout.count() > 0 &&
            client.cluster().cache->admission(loop.index()).may_wait(loop.now());
 }
@@ -151,8 +151,7 @@ bool send_if_cached(session_state& session, const request_framing& framing,
 
 bool executes_select(const request_message& item)
 {
-    return item.type == 'E' && item.statement && item.statement->facts &&
-           item.statement->facts->first().kind == routing::statement_kind::select;
+    return item.type == 'E' && item.is(routing::statement_kind::select);
 }
 
 }  // namespace
@@ -164,7 +163,7 @@ std::optional<cacheable_read> begin_lookup(session_state& session, const request
     auto read = cacheable_read_of(session.client, work, framing);
     if (read) return read;
     if (!session.transaction.is_open()) note_catalog_versions(session);
-    if (std::ranges::any_of(work.request.items, executes_select))
+    if (work.request.has_message(executes_select))
         session.cluster().cache->count_miss(session.home().loop.index(), cache_refusal::partial);
     return std::nullopt;
 }
@@ -307,7 +306,7 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     if (refusal == cache_refusal::none) {
         const bool is_known = cache->results.find(
             static_cast<std::size_t>(session.home().loop.index()), cache_key_of(session, read),
-            session.home().loop.now(), [](const cached_result&) { return true; });
+            session.now(), [](const cached_result&) { return true; });
         if (is_known && session.causal.is_cluster_wide())
             return "its result is in the cache, and is used unless a transaction has ended since "
                    "(causal_reads = cluster)";

@@ -42,7 +42,7 @@ void answer_transaction_control(session_state& session, server_link& primary,
     if (!work.request.items.empty() && client.settings->log_statement)
         client.log_statement(statement.sql);
     work.progress = {};
-    work.timer.wait_time = session.home().loop.now() - client.state_since;
+    work.timer.wait_time = session.now() - client.state_since;
     record_without_server(client, session.record, work, statement.sql, execution_kind::local, 0);
     session.record.tracker.sent(*statement.facts, *client.rules());
     complete_without_server(session, primary, statement.facts->first(), tag, status);
@@ -151,7 +151,7 @@ bool end_deferred(session_state& session, const request_framing& framing)
     const auto statement = sole_statement_of(session.client.unread(), session.work(), framing);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     session.transaction.end_deferral();
-    session.work().deferral_limit.reset();
+    session.work().postponed.reset();
     answer_transaction_control(session, *primary, framing, *statement,
                                kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
     return true;

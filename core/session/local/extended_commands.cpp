@@ -124,7 +124,7 @@ task<> look_up_explained(session_state& session)
 {
     auto& work = session.work();
     const auto& command = work.request.facts->first();
-    const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
+    const auto until = session.now() + session.client.settings->catalog_wait_timeout;
     while (!session.client.is_over() && !session.client.wants_cancel) {
         (void)decide_route(session, command.inner, command.value, false);
         const auto question = std::exchange(work.request.question, nullptr);
@@ -174,7 +174,7 @@ task<command_error> answer_command_message(session_state& session, const request
         co_return message_error("42601",
                                 "cannot insert multiple commands into a prepared statement");
     if (is_transaction_failed(session.transaction, work)) co_return failed_transaction_error();
-    work.request.facts = item.statement->facts;
+    work.request.facts = item.facts();
     switch (item.type) {
     case 'P': co_return parse_command(session, item);
     case 'B': co_return bind_command(session, item);
@@ -197,7 +197,7 @@ task<bool> answer_command_messages(session_state& session, const request_framing
             (item.type == 'C' && !item.is_broken && !session.transaction.is_open());
         // The callers wait until the client has taken its replies, which bounds the output.
         if (!needs_no_server || (must_pause && item.type != 'H' && item.type != 'C')) break;
-        client.log_received(client.input.bytes().first(item.total));
+        client.log_input(item.total);
         const auto error = co_await answer_command_message(session, item);
         client.send_replies();
         client.input.consume(item.total);
@@ -216,7 +216,7 @@ task<bool> answer_command_query(session_state& session)
 {
     auto& client = session.client;
     const auto length = protocol::peek_header(client.unread())->total();
-    client.log_received(client.unread().first(length));
+    client.log_input(length);
     analyze(client, session.work(), *whole_query_text(client.unread()));
     drop_unnamed_objects(session.record, session.work());
     protocol::message_buffer replies;
@@ -242,7 +242,7 @@ task<request_outcome> answer_leading_command(session_state& session, const reque
     const auto next = protocol::peek_header(client.input.bytes());
     if (!next || next->type != 'S' || next->total() != protocol::frame_header::size)
         co_return request_outcome::pending;
-    client.log_received(client.input.bytes().first(next->total()));
+    client.log_input(next->total());
     client.input.consume(next->total());
     send_ready(session);
     co_return request_outcome::answered_locally;

@@ -95,8 +95,7 @@ task<bool> answer_from_memcached(session_state& session, const request_framing& 
     if (refusal == cache_refusal::catalog_unknown && session.work().request.has_checked_memcached) {
         // memcached has revealed DDL through another pgtorii.
         const auto text = *cacheable_read_of(session.client, session.work(), framing)->facts;
-        const auto until =
-            session.home().loop.now() + session.client.settings->catalog_wait_timeout;
+        const auto until = session.now() + session.client.settings->catalog_wait_timeout;
         while (lacks_facts(session, text)) {
             if (!co_await wait_for_facts(session, text, until)) break;
         }

@@ -20,7 +20,7 @@ constexpr std::chrono::seconds server_login_timeout{60};
 const ha::node_view* node_of(const ha::cluster_view& view, int id)
 {
     if (id < 0 || static_cast<std::size_t>(id) >= view.nodes.size()) return nullptr;
-    return &view.nodes[static_cast<std::size_t>(id)];
+    return &view.at(id);
 }
 
 }  // namespace
@@ -316,8 +316,7 @@ welcome checkout::startup_parameters_of(const server_link& link) const
     if (is_exclusive || link.node() == view.primary || node >= view.nodes.size()) return startup;
     const auto text_of = [](bool is_on) { return is_on ? "on" : "off"; };
     const bool is_primary_known = view.is_valid(view.primary);
-    const bool is_read_only =
-        is_primary_known && view.nodes[static_cast<std::size_t>(view.primary)].is_read_only;
+    const bool is_read_only = is_primary_known && view.at(view.primary).is_read_only;
     for (auto& [name, value] : startup.parameters) {
         if (name == "in_hot_standby") value = text_of(false);
         // A value that differs from the server's default comes from the role, and applies on all

@@ -146,6 +146,10 @@ public:
     /// Makes the client a member of a pool.
     void join(std::shared_ptr<core::pool> new_pool, std::string_view startup_application_name);
     const rules_ptr& rules() const;
+    bool balances_reads() const
+    {
+        return rules()->is_balancing() && cluster().view->nodes.size() > 1;
+    }
     /// Adopts the current configuration, with the client's PGPOOL SET changes on top.
     void refresh_settings();
     /// Returns true if the client asks for the admin console, a database that no server has.
@@ -285,6 +289,7 @@ public:
     {
         if (settings->log_client_messages || settings->log_statement) log_messages(bytes);
     }
+    void log_input(std::size_t length) { log_received(unread().first(length)); }
     void log_statement(std::string_view sql);
     /// Counts the CopyData messages of the current COPY, for log_client_messages.
     std::uint32_t copy_data_count = 0;

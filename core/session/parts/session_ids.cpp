@@ -228,8 +228,8 @@ bool session_ids::on_notice(const protocol::error_fields& notice, const protocol
     signal_list* signals = nullptr;
     if (reply.kind == protocol::expected_kind::query && !work_.progress.has_failed()) {
         signals = signals_of(work_.progress.statement_index);
-    } else if (reply.kind == protocol::expected_kind::execute) {
-        if (const auto* const run = work_.executes.find(reply.tag)) signals = signals_of(*run);
+    } else if (const auto run = work_.pending.find(reply, protocol::expected_kind::execute)) {
+        signals = signals_of(run);
     }
     if (!signals || signals->empty() || !signals->front().is_confirmed_by_warning) return false;
     send_signals(signals, {});

@@ -57,6 +57,9 @@ public:
     session_home& home() const { return client.home; }
     /// Requires that the login has read the startup message.
     cluster_context& cluster() const { return client.cluster(); }
+    clock::time_point now() const { return home().loop.now(); }
+    /// Returns true if the connection leads to the node that takes the session's writes.
+    bool is_main(const server_link& link) const { return link.node() == checkout.main_node(); }
 
     /// Returns the state of the current request and transaction. Requires has_work(), which is
     /// false only while the session waits for a request.
@@ -75,6 +78,12 @@ public:
     {
         ids_.reset();
         home().rest(work_);
+    }
+
+    /// Returns true until `length` after the first call since the last request, and arms a timer.
+    bool postpones(clock::duration length)
+    {
+        return work().postponed.lasts(home().loop, client.events, event_deferred, length);
     }
 
     /// Returns null unless a statement has used a process ID since the session was last idle.

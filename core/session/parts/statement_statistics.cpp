@@ -228,7 +228,7 @@ void time_message(const client& client, const session_record& record, session_wo
     const auto execution_target =
         target_on(node, main_node, item.reason.value_or(work.request.reason));
     if (work.request.is_single_statement && item.statement && work.timer.is_empty() &&
-        time_single_statement(client, work, *item.statement->facts, execution_target))
+        time_single_statement(client, work, *item.facts(), execution_target))
         return;
     auto sent = make_timed_prepared(client, record, work, item.statement, execution_target);
     if (item.type != 'E') {
@@ -260,13 +260,13 @@ void note_completion(client& client, session_work& work, std::uint64_t rows)
 }
 
 void note_failure(client& client, const session_record& record, session_work& work,
-                  const prepared_ptr* subject)
+                  const prepared_ptr& subject)
 {
     auto& timer = work.timer;
     const auto now = client.home.loop.now();
     timer.leave_shortcut(now);
-    if (subject && *subject && !timer.next() && times_statements(client))
-        time_execute(client, record, work, *subject, {});
+    if (subject && !timer.next() && times_statements(client))
+        time_execute(client, record, work, subject, {});
     if (timer.next() && timer.is_batch_over(now)) record_statements(client, timer);
     timer.fail(now);
     timer.record(client.home.figures.statement_time);
@@ -281,8 +281,8 @@ void record_without_server(client& client, const session_record& record, session
         work.timer.complete_sole(rows);
         return work.timer.record_sole(client.home.loop.now(), client.home.figures.statement_time);
     }
-    const auto execute = std::ranges::find(work.request.items, 'E', &request_message::type);
-    if (execute == work.request.items.end())
+    const auto* const execute = work.request.find('E');
+    if (!execute)
         time_query(client, record, work, sql, {.counts_as = kind});
     else
         time_execute(client, record, work, execute->statement, {.counts_as = kind});

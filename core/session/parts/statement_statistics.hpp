@@ -91,7 +91,7 @@ inline void note_preparation(client& client, session_work& work, statement_timer
 /// A server has sent the client an error. `subject` is the statement of a Parse or Bind that has
 /// failed, or null.
 void note_failure(client& client, const session_record& record, session_work& work,
-                  const prepared_ptr* subject);
+                  const prepared_ptr& subject);
 /// Counts and logs a statement that has been answered without a server.
 void record_without_server(client& client, const session_record& record, session_work& work,
                            std::string_view sql, execution_kind kind, std::uint64_t rows);

@@ -68,8 +68,7 @@ request_framing next_segment(session_state& session, server_link& link)
                 header->type == 'd' || header->type == 'c' || header->type == 'f';
             // COPY data that arrives early waits for the server's CopyInResponse. A standby never
             // sends one.
-            const bool may_copy =
-                link.node() == session.checkout.main_node() && !link.ledger.is_skipping();
+            const bool may_copy = session.is_main(link) && !link.ledger.is_skipping();
             if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
                 send_flush(session.home(), session.work(), link);
                 return {};

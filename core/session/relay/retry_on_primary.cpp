@@ -29,15 +29,15 @@ namespace {
 std::string_view text_of_retried(const session_work& work)
 {
     if (work.progress.is_query()) return work.retry_buffer.query_text();
-    const auto executed = std::ranges::find(work.request.items, 'E', &request_message::type);
-    if (executed == work.request.items.end() || !executed->statement) return {};
+    const auto* const executed = work.request.find('E');
+    if (!executed || !executed->statement) return {};
     return executed->statement->text;
 }
 
 /// Cleans up after a request that has failed on a standby whose connection is still open.
 void clean_up_standby(session_state& session, server_link& standby)
 {
-    session.work().parses.for_each([&standby](const prepared_ptr& unconfirmed) {
+    session.work().pending.parses().for_each([&standby](const prepared_ptr& unconfirmed) {
         if (unconfirmed) standby.statements[unconfirmed->link_name()] = {.id = unknown_statement};
     });
     if (!standby.residue.has(residue::read_transaction)) return;
@@ -146,7 +146,7 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
                                   ? routing::reason::remembered_write
                                   : routing::reason::no_standby;
     }
-    work.timer.retry(session.home().loop.now());
+    work.timer.retry(session.now());
     enter_request(work);
     work.progress.send_to(link->node());
     session.transaction.move_request(link->node());

@@ -103,7 +103,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
     case request_framing::kind::none: co_return nothing;
     case request_framing::kind::broken: client.is_ending = true; co_return nothing;
     case request_framing::kind::terminate:
-        client.log_received(client.input.bytes().first(protocol::frame_header::size));
+        client.log_input(protocol::frame_header::size);
         client.is_gone = true;
         co_return nothing;
     default: break;
@@ -138,7 +138,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
         co_await serve_command_segment(session, link, segment);
         co_return stopped;
     }
-    client.log_received(client.input.bytes().first(segment.bytes));
+    client.log_input(segment.bytes);
     if (std::exchange(session.work().progress.awaits_bind, false) && !link.ledger.is_skipping()) {
         // After a cache hit only the Sync is left, which the next call serves.
         if (co_await answer_after_describe(session, segment, route, link)) co_return stopped;
@@ -153,9 +153,9 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
         // is dropped.
         if (!co_await await_segment_replies(session, link)) co_return stopped;
         if (segment.bytes == 0) require_statements_of_query(session);
-        const auto wanted_at = session.home().loop.now();
+        const auto wanted_at = session.now();
         next_connection = co_await connection_for_segment(session, route);
-        session.work().timer.wait_time += session.home().loop.now() - wanted_at;
+        session.work().timer.wait_time += session.now() - wanted_at;
         if (client.is_over()) co_return nothing;
         if (!next_connection) {
             co_await fail_segment(session, segment.is_whole);

@@ -151,12 +151,12 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     work.request.catalog_revision = client.catalog().revision();
     switch (header.type) {
     case 'X':
-        client.log_received(buffered.first(available));
+        client.log_input(available);
         client.is_gone = true;
         return false;
     case 'c':
     case 'f':
-        client.log_received(buffered.first(available));
+        client.log_input(available);
         link.ledger.copy_ended();
         if (work.progress.is_query() && is_whole) work.progress.end_query();
         link.send(buffered.first(available));
@@ -184,7 +184,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
             return false;
         }
         if (session.awaits_session_lookup()) return false;
-        client.log_received(buffered.first(available));
+        client.log_input(available);
         if (work.progress.has_executed) item.reason = routing::reason::multi_statement;
         apply_message(work, item);
         work.portals.place(link.node());

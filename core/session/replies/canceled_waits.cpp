@@ -16,7 +16,7 @@ constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
 bool may_wait_for_standbys(session_state& session, const server_link& link)
 {
     return session.cluster().view->is_synchronous && session.record.tracker.unit_may_commit() &&
-           link.node() == session.checkout.main_node() && !session.work().internal.is_reading();
+           session.is_main(link) && !session.work().internal.is_reading();
 }
 
 }  // namespace
@@ -37,7 +37,7 @@ void cancel_statement(session_state& session, server_link& link)
 
 void note_slow_commit(session_state& session, const server_link& link)
 {
-    if (session.home().loop.now() - link.last_request_at >= fixed_limits.slow_commit &&
+    if (session.now() - link.last_request_at >= fixed_limits.slow_commit &&
         may_wait_for_standbys(session, link))
         session.work().progress.commit_wait.note(commit_wait::sign::slow);
 }

@@ -63,8 +63,8 @@ bool take_marked_reply(session_state& session, server_link& link,
     note_mark(work, link, type, message.subspan(protocol::frame_header::size), reply);
     if (reply.consumer == consumer::converted_query && (type == '1' || type == '2' || type == 'n'))
         return false;
-    const auto forwarded =
-        is_for_client ? protocol::as_text(message) : std::string_view{work.replacement};
+    const auto substitute = work.held.take_substitute();
+    const auto forwarded = is_for_client ? protocol::as_text(message) : substitute;
     const bool is_end = type == 'Z' && !reply.swallowed;
     if (forwarded.empty() && !is_end) return false;
     auto& held = work.held;
@@ -89,7 +89,7 @@ bool take_marked_reply(session_state& session, server_link& link,
         held.add_completion(forwarded);
     else
         hold_replies(session.client, work, forwarded);
-    work.replacement.clear();
+
     if (is_urgent || held.replies().size() > held_results_max) {
         held.end_hold(held_replies::commit_mark);
         flush_held_replies(session.client, work);

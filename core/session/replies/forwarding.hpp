@@ -52,6 +52,13 @@ void send_marked_results(client& client, session_work& work);
 /// Drops the held results of a request that is given up.
 void drop_marked_results(session_work& work);
 
+/// Gives the client an error in place of the reply that is being handled.
+inline void replace_reply(client& client, session_work& work, const protocol::pg_error& error)
+{
+    work.held.substitute(protocol::message_buffer{}.error_response(error).bytes());
+    client.note_error(error.sqlstate);
+}
+
 /// Returns the error for a transaction that was lost with this node, or whose BEGIN was refused.
 inline protocol::pg_error take_loss_error(client& client, int node)
 {
@@ -61,9 +68,7 @@ inline protocol::pg_error take_loss_error(client& client, int node)
 /// Replaces the current reply by the error that the transaction was lost with this node.
 inline void report_rollback(client& client, session_work& work, int node)
 {
-    const auto error = take_loss_error(client, node);
-    work.replace_reply(error);
-    client.note_error(error.sqlstate);
+    replace_reply(client, work, take_loss_error(client, node));
 }
 
 }  // namespace pgtorii::core

@@ -55,16 +55,11 @@ task<query_result> run_internal(session_state& session, server_link& link, std::
 task<std::optional<std::string>> run_state_query(session_state& session, server_link& link,
                                                  std::string_view sql)
 {
-    auto& prefetched = session.work().prefetched;
-    const auto known =
-        std::ranges::find(prefetched, sql, &std::pair<std::string, std::string>::first);
-    if (known == prefetched.end() || &link != session.checkout.main_connection()) {
-        const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
-        co_return result ? std::optional{result.value()} : std::nullopt;
+    if (&link == session.checkout.main_connection()) {
+        if (auto known = session.work().internal.take_prefetched(sql)) co_return known;
     }
-    auto value = std::move(known->second);
-    prefetched.erase(known);
-    co_return value;
+    const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
+    co_return result ? std::optional{result.value()} : std::nullopt;
 }
 
 }  // namespace pgtorii::core

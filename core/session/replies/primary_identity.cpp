@@ -20,7 +20,7 @@ runtime::task<bool> query_primary_run(session_state& session, server_link& link)
 {
     const auto result = co_await run_internal(session, link, primary_run::sql());
     if (link.is_broken()) co_return false;
-    const auto now = session.home().loop.now();
+    const auto now = session.now();
     const auto run = read_primary_run(session, link, result);
     if (run && run->allows_marks) {
         link.run = std::make_unique<primary_run>(*run);

@@ -107,7 +107,7 @@ void note_described(session_work& work, server_link& link, char type,
         if (auto* const result = work.internal.result()) result->shape = shape();
         return;
     }
-    work.described.answered(reply.tag, [&](const prepared_ptr& statement) {
+    work.pending.answered(reply, [&](const prepared_ptr& statement) {
         if (!statement || statement->name.empty() || reply.swallowed) return;
         statement->shape = shape();
         statement->described_on = link.connected_at;
@@ -124,8 +124,8 @@ bool reports_reset(session_work& work, const protocol::step& reply)
     using routing::setting_change;
     const routing::statement_facts* running = nullptr;
     if (reply.kind == protocol::expected_kind::execute) {
-        const auto* const statement = work.executes.find(reply.tag);
-        if (statement && *statement && (*statement)->facts) running = &(*statement)->facts->first();
+        const auto statement = work.pending.find(reply, reply.kind);
+        if (statement && statement->facts) running = &statement->facts->first();
     } else if (work.progress.is_query() && work.progress.has_effects &&
                !work.progress.has_failed() && work.request.facts &&
                work.progress.statement_index < work.request.facts->statements.size()) {
@@ -152,12 +152,9 @@ bool on_application_name(session_state& session, server_link& link, std::string_
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;
     if (new_name == client.application_name()) return false;
-    if (is_reset) {
-        protocol::message_buffer replacement;
-        replacement.parameter_status("application_name", new_name);
-        work.replacement.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
-                                replacement.bytes().size());
-    }
+    if (is_reset)
+        work.held.substitute(
+            protocol::message_buffer{}.parameter_status("application_name", new_name).bytes());
     client.set_application_name(new_name);
     return !is_reset;
 }
@@ -178,8 +175,7 @@ bool on_notification(const client& client, session_work& work, const server_link
     protocol::message_buffer replacement;
     replacement.head('A', static_cast<std::uint32_t>(body.size() + 4));
     replacement.raw(number).raw(body.subspan(number.size()));
-    work.replacement.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
-                            replacement.bytes().size());
+    work.held.substitute(replacement.bytes());
     return false;
 }
 
@@ -247,7 +243,7 @@ void on_completed(session_state& session, server_link& link, const protocol::ste
         apply(facts, text, facts.assignments);
         if (session.used_ids()) session.ids().on_completion(index, protocol::as_text(body));
     } else {
-        work.executes.answered(reply.tag, [&](const prepared_ptr& statement) {
+        work.pending.answered(reply, [&](const prepared_ptr& statement) {
             if (statement && statement->facts)
                 apply(statement->facts->first(), statement->text, statement->assignments());
             if (session.used_ids()) session.ids().on_completion(statement, protocol::as_text(body));
@@ -264,7 +260,7 @@ bool on_ready(session_state& session, server_link& link, char status)
     const auto& transaction = session.transaction;
     session.pinning.note_answer();
     // A Parse without a ParseComplete has prepared nothing.
-    work.parses.for_each([&link](const prepared_ptr& each) {
+    work.pending.parses().for_each([&link](const prepared_ptr& each) {
         if (!each) return;
         // The name's content on the server is now unknown, so its next user closes it first. A
         // later message of the request may have adopted the entry for an identical statement.
@@ -272,7 +268,7 @@ bool on_ready(session_state& session, server_link& link, char status)
         if (entry != link.statements.end() && entry->second.has_content_of(*each))
             entry->second = {.id = unknown_statement};
     });
-    work.parses.clear();
+    work.pending.forget_parses();
     // A Query before the Sync has dropped the unnamed statement, whose ParseComplete came later
     // than it was sent.
     if (work.progress.has_embedded_query && work.progress.is_query())
@@ -309,7 +305,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         if (!is_internal_reply) return true;
         if (reply.consumer == consumer::counter_baseline)
             (void)link.catalog_counters.take(first_column(protocol::as_text(body)).value_or(""),
-                                             session.home().loop.now());
+                                             session.now());
         else if (auto* const result = work.internal.result())
             result->rows.emplace_back(protocol::as_text(body));
         return false;
@@ -334,8 +330,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         if (work.progress.is_open_ended() && link.ledger.is_idle()) [[unlikely]]
             work.progress.end_failed_copy(session.stream.streaming_bytes() > 0);
         if (work.timer.has_sole())
-            work.timer.record_sole(session.home().loop.now(),
-                                   session.home().figures.statement_time);
+            work.timer.record_sole(session.now(), session.home().figures.statement_time);
         else if (!work.timer.is_empty())
             note_ready(session.client, work.timer);
         return on_ready(session, link, *status) &&
@@ -343,29 +338,29 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     }
     case 'C':
         if (!is_internal_reply) on_completed(session, link, reply, body);
-        return !is_internal_reply && work.replacement.empty();
+        return !is_internal_reply && !work.held.has_substitute();
     case 'I':
         if (!is_internal_reply) on_completed(session, link, reply, {});
         return !is_internal_reply;
-    case 't': on_parameter_description(session, link, reply.tag, body); return !is_internal_reply;
+    case 't': on_parameter_description(session, link, reply, body); return !is_internal_reply;
     case 'T':
     case 'n': note_described(work, link, type, body, reply); return !is_internal_reply;
     case '1':
         if (!is_internal_reply)
             note_preparation(session.client, work, statement_timer::part::parse);
-        work.parses.answered(reply.tag, [&](const prepared_ptr& parsed) {
+        work.pending.answered(reply, [&](const prepared_ptr& parsed) {
             if (!is_internal_reply && parsed) session.record.prepared.add(parsed);
         });
         return !is_internal_reply;
     case '2':
         if (!is_internal_reply) note_preparation(session.client, work, statement_timer::part::bind);
-        work.bound.answered(reply.tag, [&](const prepared_ptr& bound) {
+        work.pending.answered(reply, [&](const prepared_ptr& bound) {
             work.portals.note_answered('B', reply.tag);
             if (!is_internal_reply && bound) session.record.prepared.note_reading(bound);
         });
         return !is_internal_reply;
     case '3':
-        work.closes.answered(reply.tag, [&](const prepared_ptr& closed) {
+        work.pending.answered(reply, [&](const prepared_ptr& closed) {
             work.portals.note_answered('C', reply.tag);
             if (!is_internal_reply && closed)
                 note_closed(session.record, session.checkout, *closed);
@@ -380,7 +375,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         if (const auto* const fetch = is_internal_reply ? nullptr : work.timer.next())
             note_completion(session.client, work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.
-        work.executes.answered(reply.tag, [&](const prepared_ptr& executed) {
+        work.pending.answered(reply, [&](const prepared_ptr& executed) {
             if (!is_internal_reply && executed && executed->facts)
                 apply_assignments(session, executed->assignments());
             if (session.used_ids()) session.ids().on_completion(executed, {});
@@ -498,9 +493,9 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         } else if (!is_for_client) {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
-            if (!work.replacement.empty()) {
-                pass(session, std::as_bytes(std::span{work.replacement}));
-                work.replacement.clear();
+            if (work.held.has_substitute()) {
+                const auto substitute = work.held.take_substitute();
+                pass(session, std::as_bytes(std::span{substitute}));
             }
         }
         at += available;

@@ -1,5 +1,6 @@
 #include "core/session/replies/retryable_errors.hpp"
 
+#include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/request/standby_error.hpp"
 #include "core/session/route/remembered_writes.hpp"
@@ -11,15 +12,14 @@ namespace {
 
 /// Remembers the statement that a standby has refused or, if that is not known, all candidates.
 void remember_refused(const client& client, const session_record& record, const session_work& work,
-                      const prepared_ptr* statement)
+                      const prepared_ptr& statement)
 {
-    const bool is_known = statement && *statement;
-    const auto facts = is_known ? (*statement)->facts : work.request.facts;
+    const auto facts = statement ? statement->facts : work.request.facts;
     if (facts && facts->first().kind == routing::statement_kind::cursor) {
         remember_writes(client, record,
                         work.portals.statements_on_other_nodes(client.cluster().view->primary));
-    } else if (is_known) {
-        remember_write(client, record, (*statement)->text);
+    } else if (statement) {
+        remember_write(client, record, statement->text);
     } else if (work.progress.is_query()) {
         const auto whole = work.retry_buffer.query_text();
         remember_write(client, record, whole.empty() ? work.running_statement() : whole);
@@ -64,8 +64,7 @@ void report_as_retryable(client& client, session_work& work, const protocol::err
     error.sqlstate = "40001";
     error.detail = detail;
     error.hint = hint;
-    work.replace_reply(error);
-    client.note_error(error.sqlstate);
+    replace_reply(client, work, error);
 }
 
 void remember_interrupted_fetch(const client& client, const session_record& record,
@@ -77,7 +76,7 @@ void remember_interrupted_fetch(const client& client, const session_record& reco
 }
 
 void report_standby_error(client& client, const session_record& record, session_work& work,
-                          const protocol::error_fields& fields, const prepared_ptr* statement)
+                          const protocol::error_fields& fields, const prepared_ptr& statement)
 {
     const auto kind =
         classify_standby_error(fields.sqlstate.value_or(""), fields.routine.value_or(""));
@@ -115,8 +114,7 @@ void report_missing_portal(client& client, const session_record& record, session
     error.message = fmt::format("portal on server {} was lost", loss.node);
     error.detail = loss.cause.empty() ? "The transaction has moved to another server connection."
                                       : fmt::format("The server reported: {}.", loss.cause);
-    work.replace_reply(error);
-    client.note_error(error.sqlstate);
+    replace_reply(client, work, error);
 }
 
 std::optional<std::string_view> last_quoted(std::string_view message)

@@ -22,7 +22,7 @@ void remember_interrupted_fetch(const client& client, const session_record& reco
 /// Handles an error of a standby in a request that cannot be retried on the primary. `statement` is
 /// the prepared statement that has failed, or null if that is not known.
 void report_standby_error(client& client, const session_record& record, session_work& work,
-                          const protocol::error_fields& fields, const prepared_ptr* statement);
+                          const protocol::error_fields& fields, const prepared_ptr& statement);
 
 /// Handles error 34000 of the primary: the portal may be lost, or on a standby.
 void report_missing_portal(client& client, const session_record& record, session_work& work,

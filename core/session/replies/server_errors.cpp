@@ -18,25 +18,17 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns the ErrorResponse with the statement's shared name replaced by the client's name, or an
-/// empty string if the name does not occur.
-std::string with_client_name(std::span<const std::byte> error, const prepared_statement& statement)
+/// Replaces an error that mentions the statement's shared name by one with the client's name.
+void restore_client_name(held_replies& held, std::span<const std::byte> error,
+                         const prepared_statement& statement)
 {
-    std::string rewritten{reinterpret_cast<const char*>(error.data()), error.size()};
+    std::string rewritten{protocol::as_text(error)};
     const auto at = rewritten.find(statement.shared_name);
-    if (statement.shared_name.empty() || at == std::string::npos) return {};
+    if (statement.shared_name.empty() || at == std::string::npos) return;
     rewritten.replace(at, statement.shared_name.size(), statement.name);
     protocol::message_buffer out;
     out.head('E', static_cast<std::uint32_t>(rewritten.size() + 4));
-    out.raw(std::as_bytes(std::span{rewritten}));
-    return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
-}
-
-/// Returns the statement of a Parse or Bind, or null.
-const prepared_ptr* statement_of_reply(session_work& work, const protocol::step& reply)
-{
-    if (reply.kind == protocol::expected_kind::parse) return work.parses.find(reply.tag);
-    return reply.kind == protocol::expected_kind::bind ? work.bound.find(reply.tag) : nullptr;
+    held.substitute(out.raw(std::as_bytes(std::span{rewritten})).bytes());
 }
 
 /// Handles a FATAL error of a server. Returns true to forward it to the client.
@@ -76,7 +68,7 @@ bool end_unsynchronized_session(client& client, session_work& work,
     auto error = fields.to_error();
     error.severity = "FATAL";
     error.hint = "Send Sync directly after CopyDone or CopyFail to keep the connection.";
-    work.replace_reply(error);
+    work.held.substitute(protocol::message_buffer{}.error_response(error).bytes());
     return false;
 }
 
@@ -87,9 +79,8 @@ void note_names_before_failure(session_state& session, const protocol::step& rep
 {
     auto& work = session.work();
     std::span<const routing::assignment> all;
-    if (reply.kind == protocol::expected_kind::execute) {
-        const auto* const run = work.executes.find(reply.tag);
-        if (run && *run && (*run)->facts) all = (*run)->assignments();
+    if (const auto run = work.pending.find(reply, protocol::expected_kind::execute)) {
+        if (run->facts) all = run->assignments();
     } else if (reply.kind == protocol::expected_kind::query && work.request.facts &&
                work.progress.statement_index < work.request.facts->statements.size()) {
         all = work.request.facts->statements[work.progress.statement_index].assignments;
@@ -125,8 +116,7 @@ void report_refused_signal(client& client, session_work& work, const protocol::e
 {
     const auto refusal = signal_refusal(fields.message.value_or(""));
     if (!refusal) return;
-    work.replace_reply(*refusal);
-    client.note_error(refusal->sqlstate);
+    replace_reply(client, work, *refusal);
 }
 
 void on_primary_error(client& client, const session_record& record, session_work& work,
@@ -139,8 +129,7 @@ void on_primary_error(client& client, const session_record& record, session_work
     if (fields.sqlstate != "34000") return;
     if (work.refuses_portal && link.status == 'E' && !work.progress.is_query()) {
         const auto refusal = failed_transaction_error();
-        work.replace_reply(refusal);
-        return client.note_error(refusal.sqlstate);
+        return replace_reply(client, work, refusal);
     }
     report_missing_portal(client, record, work, link, fields);
 }
@@ -159,19 +148,16 @@ bool has_run_nothing(const session_state& session, const protocol::error_fields&
     if (reply.kind == protocol::expected_kind::query)
         return !work.progress.has_embedded_query && work.progress.statement_index == 0;
     return reply.kind == protocol::expected_kind::parse && work.request.has_end &&
-           !work.request.is_pipeline &&
-           std::ranges::count(work.request.items, 'P', &request_message::type) == 1 &&
-           work.request.items.front().type == 'P' &&
-           std::ranges::count(work.request.items, 'E', &request_message::type) == 1;
+           !work.request.is_pipeline && work.request.count('P') == 1 &&
+           work.request.items.front().type == 'P' && work.request.count('E') == 1;
 }
 
 const routing::statement_facts* failed_statement(session_work& work, const protocol::step& reply)
 {
     if (reply.kind == protocol::expected_kind::query)
         return work.request.facts ? &work.request.facts->first() : nullptr;
-    const auto* const run =
-        reply.kind == protocol::expected_kind::execute ? work.executes.find(reply.tag) : nullptr;
-    return run && *run && (*run)->facts ? &(*run)->facts->first() : nullptr;
+    const auto run = work.pending.find(reply, protocol::expected_kind::execute);
+    return run && run->facts ? &run->facts->first() : nullptr;
 }
 
 /// Returns true if the error rolls back a Query that consists of one DDL statement. Other
@@ -227,11 +213,11 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
         return end_unsynchronized_session(session.client, work, fields);
     if (work.retry_buffer.schedule_for_error(code, fields.routine.value_or(""))) return false;
     forbid_retry(session.client, work);
-    if (reply.kind == protocol::expected_kind::parse && !is_internal_reply) {
-        const auto* const refused = work.parses.find(reply.tag);
-        if (refused && *refused && (*refused)->name.empty())
-            session.record.prepared.remove(std::string{});
-    }
+    const auto parsed = work.pending.find(reply, protocol::expected_kind::parse);
+    const auto bound = work.pending.find(reply, protocol::expected_kind::bind);
+    const auto& prepared = parsed ? parsed : bound;
+    if (parsed && !is_internal_reply && parsed->name.empty())
+        session.record.prepared.remove(std::string{});
     if (has_run_nothing(session, fields, reply)) {
         withdraw_effects(session, link);
         if (session.caching.writes && session.transaction.status() == 'I')
@@ -246,7 +232,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     work.progress.fail();
     session.client.note_error(code);
     if (code == "22P02" && session.used_ids()) report_refused_signal(session.client, work, fields);
-    note_failure(session.client, session.record, work, statement_of_reply(work, reply));
+    note_failure(session.client, session.record, work, prepared);
     session.record.tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));
     if (link.ledger.is_skipping()) {
@@ -260,9 +246,8 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
         on_primary_error(session.client, session.record, work, link, fields);
     else if (!work.retry_buffer.is_due())
         report_standby_error(session.client, session.record, work, fields,
-                             reply.kind == protocol::expected_kind::execute
-                                 ? work.executes.find(reply.tag)
-                                 : statement_of_reply(work, reply));
+                             prepared ? prepared
+                                      : work.pending.find(reply, protocol::expected_kind::execute));
     if (reply.consumer == consumer::commit_mark && (code == "42501" || code == "26000"))
         report_refused_mark(session.client, work, link, fields);
     // The schema has changed unnoticed, so statements prepared from now on must not be shared with
@@ -281,18 +266,14 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
                                           : session.transaction.report_loss();
         if (lost) report_rollback(session.client, work, *lost);
     }
-    if (reply.kind == protocol::expected_kind::bind && work.replacement.empty()) {
-        const auto* const refused = work.bound.find(reply.tag);
-        if (refused && *refused) {
-            const auto& statement = **refused;
-            work.replacement = with_client_name(body, statement);
-            // Prepare the statement again next time, as any other connection would.
-            if (is_outdated && session.checkout.shares_connections() && !statement.is_sql &&
-                !statement.is_cut)
-                link.statements[statement.link_name()] = {};
-        }
+    if (bound && !work.held.has_substitute()) {
+        restore_client_name(work.held, body, *bound);
+        // Prepare the statement again next time, as any other connection would.
+        if (is_outdated && session.checkout.shares_connections() && !bound->is_sql &&
+            !bound->is_cut)
+            link.statements[bound->link_name()] = {};
     }
-    return work.replacement.empty();
+    return !work.held.has_substitute();
 }
 
 }  // namespace pgtorii::core

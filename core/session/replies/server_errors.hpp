@@ -9,7 +9,7 @@
 namespace pgtorii::core {
 
 /// Applies a server's error to the session. Returns true if the client receives it unchanged.
-/// Otherwise the client receives session_work::replacement, if that is set.
+/// Otherwise the client receives the substitute in session_work::held, if there is one.
 bool on_error(session_state& session, server_link& link, std::span<const std::byte> body,
               const protocol::step& reply);
 

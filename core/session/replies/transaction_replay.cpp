@@ -44,7 +44,7 @@ bool may_begin_on(const cluster_context& cluster, const server_link& link)
 task<bool> replay_transaction(session_state& session, server_link& link)
 {
     auto& record = session.record;
-    const bool is_standby = link.node() != session.checkout.main_node();
+    const bool is_standby = !session.is_main(link);
     if (!is_standby && session.transaction.is_deferred()) {
         session.transaction.end_deferral();
         if (!link.ledger.is_idle() && !co_await finish_internal(session, link)) co_return false;

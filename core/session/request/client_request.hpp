@@ -2,7 +2,9 @@
 
 #include "core/prepared/prepared_statements.hpp"
 #include "routing/rules/decision.hpp"
+#include "routing/sql/builtin_names.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -13,6 +15,41 @@
 // Defines the results of the stages `analyze` and `route`.
 
 namespace pgtorii::core {
+
+inline const routing::query_facts_ptr no_facts;
+
+inline bool ends_transaction(const routing::statement_facts& facts)
+{
+    using enum routing::statement_kind;
+    return facts.kind == commit || facts.kind == rollback || facts.kind == prepare_transaction;
+}
+
+/// Returns true for COMMIT and PREPARE TRANSACTION.
+inline bool commits(const routing::statement_facts& facts)
+{
+    return ends_transaction(facts) && facts.kind != routing::statement_kind::rollback;
+}
+
+/// Returns true for the statements that a server accepts in a failed transaction.
+inline bool ends_failed_state(const routing::statement_facts& facts)
+{
+    return ends_transaction(facts) || facts.kind == routing::statement_kind::rollback_to_savepoint;
+}
+
+/// Returns true for SET TRANSACTION in all its forms, and for LOCK.
+inline bool must_precede_snapshot(const routing::statement_facts& facts)
+{
+    using enum routing::statement_kind;
+    return facts.kind == set_transaction || facts.kind == lock ||
+           (facts.kind == set && routing::is_transaction_setting(facts.name));
+}
+
+/// Returns the analysis of what a Bind of the statement runs: for a PREPARE, the query inside it.
+inline routing::query_facts_ptr facts_run_by(const prepared_statement& statement)
+{
+    return statement.facts && statement.is_sql ? routing::content_of(statement.facts)
+                                               : statement.facts;
+}
 
 /// One message of an extended-protocol request.
 struct request_message {
@@ -53,6 +90,12 @@ struct request_message {
         static const rare_fields nothing;
         return extra_ ? *extra_ : nothing;
     }
+    /// Returns the analysis of the statement, or null if that is unknown.
+    const routing::query_facts_ptr& facts() const
+    {
+        return statement ? statement->facts : no_facts;
+    }
+    bool is(routing::statement_kind kind) const { return facts() && facts()->first().kind == kind; }
     /// Returns the statement as this message runs it.
     const prepared_ptr& bound_statement() const
     {
@@ -118,6 +161,25 @@ struct client_request {
     /// The last statement found to be a plain read, which needs no bookkeeping in the session.
     /// Reset after a wait. The pointer is only compared, never dereferenced.
     const routing::query_facts* plain_read = nullptr;
+
+    bool is_plain_read() const { return facts.get() == plain_read; }
+    /// Returns the first message of this type, or null.
+    const request_message* find(char type) const
+    {
+        const auto found = std::ranges::find(items, type, &request_message::type);
+        return found == items.end() ? nullptr : &*found;
+    }
+    std::ptrdiff_t count(char type) const
+    {
+        return std::ranges::count(items, type, &request_message::type);
+    }
+    template <class Predicate>
+    bool has_message(Predicate is_wanted) const
+    {
+        return std::ranges::any_of(items, is_wanted);
+    }
+    /// Returns true if the request drops or replaces the unnamed statement.
+    bool replaces_unnamed() const { return items.empty() || items.front().type == 'P'; }
 };
 
 }  // namespace pgtorii::core

@@ -1,12 +1,14 @@
 #pragma once
 
 #include "core/base/always_assert.hpp"
+#include "protocol/byte_reader.hpp"
 
 #include <cstddef>
 #include <cstdint>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -69,6 +71,14 @@ public:
         replace({});
         free_if_large();
     }
+    /// Sets what the client receives in place of the reply that is being handled.
+    void substitute(std::span<const std::byte> messages)
+    {
+        substitute_ = protocol::as_text(messages);
+    }
+    bool has_substitute() const { return !substitute_.empty(); }
+    std::string take_substitute() { return std::exchange(substitute_, {}); }
+
     /// Drops all replies. The reasons remain.
     void discard()
     {
@@ -79,6 +89,7 @@ public:
     void clear()
     {
         discard();
+        substitute_.clear();
         reasons_ = 0;
     }
 
@@ -90,6 +101,7 @@ private:
     }
 
     std::string bytes_;
+    std::string substitute_;
     std::size_t completion_bytes_ = 0;  // at the end of bytes_
     std::uint8_t reasons_ = 0;
 };

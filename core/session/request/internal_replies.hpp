@@ -4,6 +4,7 @@
 #include "protocol/pg_error.hpp"
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -66,6 +67,32 @@ public:
     std::unique_ptr<protocol::pg_error> take_error() { return std::move(last_error_); }
     std::string error_message() const { return last_error_ ? last_error_->message : ""; }
 
+    /// Records the statement that has caused the last error, if it was to replay a setting.
+    void note_refused_setting(std::string sql) { refused_setting_ = std::move(sql); }
+    const std::string& refused_setting() const { return refused_setting_; }
+    void forget_error()
+    {
+        last_error_.reset();
+        refused_setting_.clear();
+    }
+
+    /// Keeps the value of a query that has run on the primary before it is needed.
+    void prefetch(std::string sql, std::string value)
+    {
+        prefetched_.emplace(std::move(sql), std::move(value));
+    }
+    bool has_prefetched() const { return !prefetched_.empty(); }
+    std::optional<std::string> take_prefetched(std::string_view sql)
+    {
+        const auto found = prefetched_.find(sql);
+        if (found == prefetched_.end()) return std::nullopt;
+        return std::move(prefetched_.extract(found).mapped());
+    }
+    void forget_prefetched()
+    {
+        if (has_prefetched()) prefetched_.clear();
+    }
+
     /// True while a connection is read for pgtorii alone. Never true during a wait.
     bool is_reading() const { return is_reading_; }
     void set_reading(bool is_reading) { is_reading_ = is_reading; }
@@ -76,6 +103,8 @@ public:
 private:
     std::optional<query_result> result_;
     std::unique_ptr<protocol::pg_error> last_error_;
+    std::string refused_setting_;
+    std::map<std::string, std::string, std::less<>> prefetched_;
     bool is_reading_ = false;
     bool reports_parameters_ = false;
 };

@@ -1,9 +1,14 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
 #include <vector>
+
+#include "core/base/always_assert.hpp"
+#include "core/prepared/prepared_statements.hpp"
+#include "protocol/reply_ledger.hpp"
 
 namespace pgtorii::core {
 
@@ -97,6 +102,55 @@ private:
     std::vector<Value> entries_;
     std::size_t begin_ = 0;    // the index of the first unanswered entry
     std::uint32_t first_ = 0;  // entries erased from the front since the last clear()
+};
+
+/// Keeps the statement of each unanswered Parse, Bind, Describe, Execute and Close.
+class pending_statements {
+public:
+    using kind = protocol::expected_kind;
+
+    /// Returns the tag under which the reply is to be expected. The statement may be null.
+    std::uint32_t add(kind message, prepared_ptr statement)
+    {
+        return list_of(message).add(std::move(statement));
+    }
+    /// Returns the statement that a reply is about, or null unless it answers such a `message`.
+    prepared_ptr find(const protocol::step& reply, kind message)
+    {
+        const auto* const found =
+            reply.kind == message ? list_of(message).find(reply.tag) : nullptr;
+        return found ? *found : nullptr;
+    }
+    /// Removes the entry of an answered message, and first passes it to `visit` if there is one.
+    template <class Visit>
+    void answered(const protocol::step& reply, Visit visit)
+    {
+        list_of(reply.kind).answered(reply.tag, visit);
+    }
+
+    const pending_messages<prepared_ptr>& parses() const { return lists_.front(); }
+    void forget_parses() { lists_.front().clear(); }
+    void clear()
+    {
+        for (auto& each : lists_) each.clear();
+    }
+    /// Also frees the lists that have room for more than `count_max` entries.
+    void shrink(std::size_t count_max)
+    {
+        for (auto& each : lists_) {
+            if (each.capacity() > count_max) each = {};
+        }
+        clear();
+    }
+
+private:
+    pending_messages<prepared_ptr>& list_of(kind message)
+    {
+        always_assert(message >= kind::parse && message <= kind::close);
+        return lists_[static_cast<std::size_t>(message) - static_cast<std::size_t>(kind::parse)];
+    }
+
+    std::array<pending_messages<prepared_ptr>, 6> lists_;
 };
 
 }  // namespace pgtorii::core

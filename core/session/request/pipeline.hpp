@@ -40,12 +40,6 @@ struct queued_request {
     }
 };
 
-/// Returns true if the request with these messages drops or replaces the unnamed statement.
-inline bool replaces_unnamed(const std::vector<request_message>& items)
-{
-    return items.empty() || items.front().type == 'P';
-}
-
 /// The requests that have been sent on one server connection after the current request. No I/O.
 ///
 /// The rest of the session, including the connection's queue of expected replies, learns of a

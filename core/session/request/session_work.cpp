@@ -53,25 +53,12 @@ bool place::narrow(const place& wish)
     return wish.what == balanced;
 }
 
-void session_work::replace_reply(const protocol::pg_error& error)
-{
-    protocol::message_buffer out;
-    out.error_response(error);
-    replacement.assign(reinterpret_cast<const char*>(out.bytes().data()), out.size());
-}
-
 void session_work::clear()
 {
     clear_list(request.items);
     request = {.items = std::move(request.items)};
     progress = {};
-    for (auto* const notes : {&parses, &executes, &closes, &bound, &described}) {
-        if (notes->capacity() > kept_count_max) {
-            *notes = {};
-        } else {
-            notes->clear();
-        }
-    }
+    pending.shrink(kept_count_max);
     clear_list(needed_statements);
     unpreparable_statements.clear();
     portals.clear();
@@ -86,14 +73,13 @@ void session_work::clear()
     judged = nullptr;
     judged_place = {};
     long_text.reset();
-    for (auto* const text : {&query_text, &effects_text, &replacement, &refused_setting})
-        clear_text(*text);
+    for (auto* const text : {&query_text, &effects_text}) clear_text(*text);
     internal = {};
-    prefetched.clear();
+
     lost_error = nullptr;
     drained_bytes = 0;
     transaction_began = {};
-    deferral_limit.reset();
+    postponed.reset();
     is_timeout_suspended = is_terminated_by_sql = false;
 }
 

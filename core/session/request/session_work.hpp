@@ -5,6 +5,7 @@
 #include "core/prepared/prepared_statements.hpp"
 #include "core/prepared/request_names.hpp"
 #include "core/runtime/loop/deadlines.hpp"
+#include "core/runtime/loop/worker.hpp"
 #include "core/session/request/client_request.hpp"
 #include "core/session/request/internal_replies.hpp"
 #include "core/session/request/pending_messages.hpp"
@@ -48,6 +49,25 @@ struct request_route {
     routing::decision choice;
 };
 
+/// The time by which a session puts off some work: a BEGIN, a keepalive, a state check or the
+/// release of its connections. Its end raises an event.
+class postponement {
+public:
+    /// Starts the time unless it has begun. Returns true until it has passed.
+    bool lasts(runtime::worker& loop, runtime::event_set& events, std::uint32_t event,
+               clock::duration length)
+    {
+        if (!limit_) loop.arm(limit_.emplace(events, event), length);
+        return is_running();
+    }
+    bool has_begun() const { return limit_.has_value(); }
+    bool is_running() const { return limit_ && !limit_->has_passed(); }
+    void reset() { limit_.reset(); }
+
+private:
+    std::optional<runtime::deadline> limit_;
+};
+
 /// What a session keeps of a request while it serves it. It is the worker's, and a session without
 /// work has none: there are as many as requests under way, however many clients are idle.
 struct session_work {
@@ -73,10 +93,7 @@ struct session_work {
     held_replies held;
     core::retry_buffer retry_buffer{held};
     internal_replies internal;
-    /// Queries that were sent ahead to the primary since the last request, and their values.
-    std::vector<std::pair<std::string, std::string>> prefetched;
-    /// The statement that should have replayed a setting, if a server has refused it.
-    std::string refused_setting;
+
     statement_timer timer;
     // These five last as long as the transaction.
     commit_tracker commit;
@@ -84,12 +101,7 @@ struct session_work {
     write_set written;
     standby_part standby;
     altered_tables::change altering;
-    // By ledger tag.
-    pending_messages<prepared_ptr> parses;
-    pending_messages<prepared_ptr> executes;
-    pending_messages<prepared_ptr> closes;
-    pending_messages<prepared_ptr> bound;
-    pending_messages<prepared_ptr> described;
+    pending_statements pending;
 
     core::portals portals;
 
@@ -101,9 +113,9 @@ struct session_work {
     /// unverified, so the request must fail where it first uses one.
     std::vector<std::uint64_t> unpreparable_statements;
 
-    clock::time_point transaction_began{};            ///< While there is one.
-    std::optional<runtime::deadline> deferral_limit;  ///< Of a BEGIN, ddl_series or keepalive.
-    bool is_timeout_suspended = false;                ///< See suspend_idle_timeout().
+    clock::time_point transaction_began{};  ///< While there is one.
+    postponement postponed;
+    bool is_timeout_suspended = false;  ///< See suspend_idle_timeout().
     bool is_terminated_by_sql = false;  ///< Another session has called pg_terminate_backend().
     /// A message for a standby's portal goes to the primary to be refused: see is_still_failed().
     bool refuses_portal = false;
@@ -118,8 +130,6 @@ struct session_work {
     std::string query_text;
     std::string effects_text;  ///< The Query's text, when its statements change the session.
 
-    std::string replacement;  ///< What the client receives for the current reply.
-    void replace_reply(const protocol::pg_error& error);
     /// What a server said when it ended a link that the session can do without.
     std::unique_ptr<protocol::pg_error> lost_error;
     std::size_t drained_bytes = 0;  ///< Read from links since the client has gone.

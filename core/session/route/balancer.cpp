@@ -82,9 +82,7 @@ int choose_least_busy(session_state& session)
         return first;
     excluded.set(static_cast<std::size_t>(first));
     const int second = routing::choose_node_by_key(view, redirect, key, excluded);
-    const auto weight_of = [&view](int node) {
-        return view.nodes[static_cast<std::size_t>(node)].weight;
-    };
+    const auto weight_of = [&view](int node) { return view.at(node).weight; };
     // Without a second candidate, the choice falls back to the primary.
     if (excluded[static_cast<std::size_t>(second)] || weight_of(second) <= 0 ||
         (redirect && second == view.primary))
@@ -132,7 +130,7 @@ void choose_balanced_node(session_state& session)
     if (!client.settings->prefer_lower_delay_standby || session.transaction.status() != 'I' ||
         !can_serve_reads(cluster, checkout, checkout.balanced_node))
         return;
-    const auto& node = cluster.view->nodes[static_cast<std::size_t>(checkout.balanced_node)];
+    const auto& node = cluster.view->at(checkout.balanced_node);
     if (node.id == cluster.view->primary || !client.rules()->is_late(node)) return;
     const int least_delayed =
         routing::choose_least_delayed(*cluster.view, *client.rules(), random_fraction(client.home));
@@ -152,7 +150,7 @@ bool awaits_own_standby(session_state& session)
     const auto& request = session.work().request;
     if (!session.causal.is_cluster_wide() || request.has_waited ||
         !cluster.view->is_valid(request.read_node) ||
-        !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(request.read_node)]))
+        !has_replay_lsn(cluster.view->at(request.read_node)))
         return false;
     const auto& settings = *session.client.settings;
     const auto* const redirect = redirect_of(session.client);
@@ -225,15 +223,15 @@ int assigned_node(const client& client, const routing::node_set& excluded)
 bool can_serve_reads(cluster_context& cluster, const checkout& checkout, int node)
 {
     return node >= 0 && static_cast<std::size_t>(node) < cluster.view->nodes.size() &&
-           cluster.view->nodes[static_cast<std::size_t>(node)].is_valid() &&
-           node != cluster.view->leaving && !checkout.avoids(node);
+           cluster.view->at(node).is_valid() && node != cluster.view->leaving &&
+           !checkout.avoids(node);
 }
 
 void use_substitute(session_state& session, int node)
 {
     session.checkout.balanced_node = node;
     session.checkout.balance_review.postpone(session.cluster().balance_epoch(),
-                                             session.home().loop.now() + std::chrono::seconds{1});
+                                             session.now() + std::chrono::seconds{1});
 }
 
 bool choose_read_node(session_state& session)
@@ -268,8 +266,7 @@ bool waits_for_replay(session_state& session)
     const auto& view = *cluster.view;
     const auto lag = least_lag(session, false);
     if (!lag || settings.has_causal_reads_timeout) return lag.has_value();
-    const auto* const primary =
-        view.is_valid(view.primary) ? &view.nodes[static_cast<std::size_t>(view.primary)] : nullptr;
+    const auto* const primary = view.is_valid(view.primary) ? &view.at(view.primary) : nullptr;
     const bool primary_takes_reads =
         primary && primary->weight > 0 && !primary->is_closed && !primary->is_doubtful;
     // The first query of a REPEATABLE READ transaction needs all writes, and decides for all its
@@ -285,7 +282,7 @@ bool may_overflow_to(session_state& session, int node)
 {
     const auto& cluster = session.cluster();
     return may_change_node(session) && cluster.view->is_valid(node) &&
-           may_substitute(session, cluster.view->nodes[static_cast<std::size_t>(node)]) &&
+           may_substitute(session, cluster.view->at(node)) &&
            cluster.has_replayed(node, session.work().request.needed_ticket);
 }
 
@@ -301,7 +298,7 @@ int choose_if_congested(session_state& session, int standby)
     const auto& view = *cluster.view;
     const auto& figures = session.home().services.figures;
     const auto running = static_cast<double>(figures.busy_count(standby));
-    const double weight = view.nodes[static_cast<std::size_t>(standby)].weight;
+    const double weight = view.at(standby).weight;
     if (2 * running < session.client.settings->num_init_children || weight <= 0) return standby;
     int best = standby;
     double least = running / weight;
@@ -313,7 +310,7 @@ int choose_if_congested(session_state& session, int standby)
         if (!may_serve) continue;
         const double load = static_cast<double>(figures.busy_count(node.id) + 1) / node.weight;
         if (load <= least &&
-            !cluster.failures.is_failing(cluster.counters, node.id, session.home().loop.now())) {
+            !cluster.failures.is_failing(cluster.counters, node.id, session.now())) {
             best = node.id;
             least = load;
         }

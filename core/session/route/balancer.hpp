@@ -22,8 +22,8 @@ int assigned_node(const client& client, const routing::node_set& excluded = {});
 /// Returns true if the session's load balance node must be reconsidered before this request.
 inline bool must_review_node(session_state& session)
 {
-    if (!session.checkout.balance_review.is_due(session.cluster().balance_epoch(),
-                                                session.home().loop.now())) [[likely]]
+    if (!session.checkout.balance_review.is_due(session.cluster().balance_epoch(), session.now()))
+        [[likely]]
         return false;
     const auto& facts = session.work().request.facts;
     return !session.transaction.is_open() && facts && !routing::writes_rows(facts->first());

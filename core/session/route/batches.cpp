@@ -51,11 +51,6 @@ bool continues_after_execute(std::span<const std::byte> messages)
     return false;
 }
 
-bool has_standbys(const client& client)
-{
-    return client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1;
-}
-
 /// Returns true if reads may go to a standby once the request's first statement has run.
 bool may_read_after(session_state& session, const request_outline::entry& first)
 {
@@ -124,8 +119,7 @@ std::optional<std::size_t> find_split_before_snapshot(session_state& session,
     while (const auto entry = outline.next_executed()) {
         if (!entry->facts || entry->facts->is_multi()) break;
         const auto& statement = entry->facts->first();
-        if (statement.kind == set_transaction || statement.kind == lock ||
-            (statement.kind == set && routing::is_transaction_setting(statement.name)))
+        if (must_precede_snapshot(statement))
             length = outline.offset();
         else if (role_in_batch(*entry) != batch_role::prelude || statement.kind == select)
             break;
@@ -147,7 +141,7 @@ void split_batch(session_state& session, request_framing& framing)
     std::optional<std::size_t> length;
     if ((client.settings->load_balance_driver_transactions ||
          session.record.tracker.has_standby_snapshot()) &&
-        has_standbys(client))
+        client.balances_reads())
         length = is_close ? std::optional{framing.bytes} : find_split(session);
     if (!length) length = find_split_before_snapshot(session, framing);
     if (!length || *length > framing.bytes) return;

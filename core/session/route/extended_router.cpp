@@ -37,8 +37,7 @@ place destination_of(session_state& session, const prepared_ptr& statement)
                 .why = {target::primary, reason::portal_place}};
     }
     work.request.facts = statement->facts;
-    // Binding a statement created by PREPARE runs the query inside the PREPARE.
-    const auto facts = statement->is_sql ? routing::content_of(statement->facts) : statement->facts;
+    const auto facts = facts_run_by(*statement);
     auto why = facts ? decide_route(session, facts, statement->text, true)
                      : routing::decision{target::primary, reason::prepared_unknown};
     work.judged = statement;
@@ -63,11 +62,8 @@ place destination_of_bind(session_state& session, const request_message& bind, b
 /// the failure.
 bool is_allowed_after_failure(const request_message& item)
 {
-    if (item.type != 'B' || !item.statement || !item.statement->facts) return item.type == 'C';
-    using enum routing::statement_kind;
-    const auto kind = item.statement->facts->first().kind;
-    return kind == commit || kind == rollback || kind == rollback_to_savepoint ||
-           kind == prepare_transaction;
+    return item.type == 'C' ||
+           (item.type == 'B' && item.facts() && ends_failed_state(item.facts()->first()));
 }
 
 /// Returns where one message of a request must be served.
@@ -178,15 +174,13 @@ place read_segment(session_state& session, request_framing& framing, bool& has_w
 /// A read that could be balanced follows the other statements of its request.
 void assign_execute_reasons(const client& client, session_work& work, bool is_first)
 {
-    const auto first = std::ranges::find(work.request.items, 'E', &request_message::type);
-    const bool follows_begin =
-        first != work.request.items.end() && first->statement && first->statement->facts &&
-        first->statement->facts->first().kind == routing::statement_kind::begin;
+    const auto* const first = work.request.find('E');
+    const bool follows_begin = first && first->is(routing::statement_kind::begin);
     const auto shared = follows_begin && !client.settings->load_balance_driver_transactions
                             ? reason::transaction_batched
                             : reason::multi_statement;
-    const bool has_others = (!is_first && work.progress.has_executed) ||
-                            std::ranges::count(work.request.items, 'E', &request_message::type) > 1;
+    const bool has_others =
+        (!is_first && work.progress.has_executed) || work.request.count('E') > 1;
     const request_message* bind = nullptr;
     for (auto& item : work.request.items) {
         if (item.type == 'B') bind = &item;
@@ -219,9 +213,8 @@ request_route route_extended(session_state& session, request_framing& framing)
         (session.transaction.status() == 'I' || !session.checkout.main_connection())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
-    const bool runs_code = std::ranges::any_of(work.request.items, [](const request_message& item) {
-        return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
-    });
+    const bool runs_code = work.request.has_message(
+        [](const request_message& item) { return item.facts() && item.facts()->runs_hidden_code; });
     if (is_first && runs_code) require_sql_prepared_statements(session.record, work);
     // An oversized message, or one outside the extended protocol, is routed separately, after these
     // messages.

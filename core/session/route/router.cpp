@@ -174,14 +174,10 @@ bool wants_primary_checked(session_state& session, const request_route& route)
         return false;
     // The check takes the snapshot, which must not precede these statements.
     const auto precedes_snapshot = [](const request_message& item) {
-        if (!item.statement || !item.statement->facts) return false;
-        const auto& facts = item.statement->facts->first();
-        return facts.kind == statement_kind::set_transaction ||
-               facts.kind == statement_kind::lock ||
-               (facts.kind == statement_kind::set && routing::is_transaction_setting(facts.name));
+        return item.facts() && must_precede_snapshot(item.facts()->first());
     };
     if (session.transaction.status() != 'I' &&
-        std::ranges::any_of(session.work().request.items, precedes_snapshot))
+        session.work().request.has_message(precedes_snapshot))
         return false;
     if (route.choice.target == target::balanced) return route.node != session.checkout.main_node();
     const auto& facts = session.work().request.facts;
@@ -231,8 +227,8 @@ bool is_still_failed(const transaction& transaction, const session_work& work)
     if (transaction.status() != 'E' ||
         (transaction.is_in_request() && work.progress.may_end_failed_state))
         return false;
-    const auto execute = std::ranges::find(work.request.items, 'E', &request_message::type);
-    return execute == work.request.items.end() || &*execute == &work.request.items.back();
+    const auto* const execute = work.request.find('E');
+    return !execute || execute == &work.request.items.back();
 }
 
 int node_of_cursor(const checkout& checkout, const session_work& work,

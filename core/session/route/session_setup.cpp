@@ -43,7 +43,7 @@ void route_setup(session_state& session, const request_framing& framing, request
     const int node = session.work().request.read_node;
     if (!may_leave_primary || node == session.checkout.main_node() ||
         !can_serve_reads(session.cluster(), session.checkout, node) ||
-        rules.is_late(session.cluster().view->nodes[static_cast<std::size_t>(node)]))
+        rules.is_late(session.cluster().view->at(node)))
         return;
     route = {.node = node, .choice = {routing::target::balanced, routing::reason::read_balanced}};
 }

@@ -1,6 +1,7 @@
 #include "core/session/route/standby_transactions.hpp"
 
 #include "core/runtime/log/log_text.hpp"
+#include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/parts/connections.hpp"
@@ -139,11 +140,8 @@ queries_started_by(const client& client, const session_work& work, const request
 {
     if (framing.bytes == 0) {
         // A Query inside an extended request is streamed, and not analyzed before.
-        const auto message = protocol::whole_message(client.unread());
-        if (!message || message->type != 'Q') return {nullptr};
-        const auto text = protocol::as_text(message->body);
-        return {
-            client.home.facts.find_or_analyze(text.substr(0, text.find('\0')), client.text_rules)};
+        const auto sql = whole_query_text(client.unread());
+        return {sql ? client.home.facts.find_or_analyze(*sql, client.text_rules) : nullptr};
     }
     if (!framing.is_whole) return {nullptr};
     if (framing.type == request_framing::kind::query) return {work.request.facts};
@@ -272,8 +270,8 @@ conflict_of(session_state& session, const request_framing& framing, const server
         (session.transaction.is_in_request() && work.progress.may_end_failed_state);
     if (session.transaction.status() == 'E' && !may_recover) return std::nullopt;
     if (tracker.has_standby_snapshot()) {
-        const bool conflicts = link.node() == session.checkout.main_node() &&
-                               std::ranges::any_of(queries, needs_snapshot);
+        const bool conflicts =
+            session.is_main(link) && std::ranges::any_of(queries, needs_snapshot);
         return conflicts ? std::optional{snapshot_conflict(session.checkout)} : std::nullopt;
     }
     for (const auto& each : queries) {

@@ -37,11 +37,9 @@ void add_transaction_traits(session_state& session, std::string_view sql, bool i
     if (first.destination == routing::destination::all || routing::writes_rows(first) ||
         traits.balanced_node == session.transaction.node())
         return;
-    traits.has_time_literal =
-        routing::may_have_time_literal(sql) ||
-        (is_extended && work.request.is_single_statement &&
-         may_have_time_parameter(
-             session.client, *std::ranges::find(work.request.items, 'B', &request_message::type)));
+    traits.has_time_literal = routing::may_have_time_literal(sql) ||
+                              (is_extended && work.request.is_single_statement &&
+                               may_have_time_parameter(session.client, *work.request.find('B')));
 }
 
 routing::reason bind_route_reason(session_state& session, const request_message& bind, bool has_end)
@@ -57,7 +55,7 @@ routing::reason bind_route_reason(session_state& session, const request_message&
     if (!has_end && !client.settings->load_balance_read_write_transactions)
         return client.settings->load_balance_driver_transactions ? transaction_may_write
                                                                  : transaction_batched;
-    const auto& facts = bind.statement->facts;
+    const auto& facts = bind.facts();
     const auto prepared = prepared_facts(session.record, *facts);
     routing::session_traits traits;
     traits.prepared = prepared.get();

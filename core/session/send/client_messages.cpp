@@ -2,6 +2,7 @@
 
 #include "core/cache/query_cache.hpp"
 #include "core/runtime/log/log_text.hpp"
+#include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
@@ -34,14 +35,6 @@ namespace {
 bool takes_snapshot(const routing::statement_facts& facts)
 {
     return facts.kind != statement_kind::show && facts.kind != statement_kind::empty;
-}
-
-/// Returns true if the statement may end the failed state of a transaction.
-bool may_end_failed_state(const routing::statement_facts& facts)
-{
-    return facts.kind == statement_kind::rollback_to_savepoint ||
-           facts.kind == statement_kind::commit || facts.kind == statement_kind::rollback ||
-           facts.kind == statement_kind::prepare_transaction || facts.effects_unknown;
 }
 
 /// Returns true for the built-in functions that drivers call for large objects. Their descriptors
@@ -83,9 +76,9 @@ bool must_emulate_earlier_reads(const session_state& session, const server_link&
         return each.get() != &link && each->ledger.awaits_sync();
     });
     if (!has_open_segments) return false;
-    return std::ranges::any_of(session.work().request.items, [&](const request_message& item) {
-        if (!item.statement || !item.statement->facts) return false;
-        switch (item.statement->facts->first().kind) {
+    return session.work().request.has_message([&](const request_message& item) {
+        if (!item.facts()) return false;
+        switch (item.facts()->first().kind) {
         case statement_kind::begin:
         case statement_kind::set_transaction: return session.transaction.has_read_elsewhere();
         case statement_kind::commit_prepared:
@@ -118,7 +111,7 @@ void record_effects(session_state& session, server_link& link,
     if (!effects.only_reads ||
         effects.leaves(~unsigned{routing::statement_effects::recorded_settings}))
         work.reads.note_effect();
-    if (link.node() != session.checkout.main_node()) return;
+    if (!session.is_main(link)) return;
     if (work.commit.is_enabled()) {
         work.commit.note_effects(effects);
         if ((effects.runs_code || !routing::is_unlikely(effects.uncertainty)) &&
@@ -130,7 +123,7 @@ void record_effects(session_state& session, server_link& link,
     if (effects.touches_data) session.transaction.note_write();
     note_written(session, effects);
     if (effects.touches_data && session.cluster().cache)
-        session.cluster().cache->writers.add(link.backend_pid, session.home().loop.now());
+        session.cluster().cache->writers.add(link.backend_pid, session.now());
 }
 
 namespace {
@@ -160,7 +153,7 @@ void note_function_call_sent(session_state& session, server_link& link, std::uin
 /// Execute that follows at once records them instead.
 void note_bind(session_state& session, server_link& link, const request_message& item)
 {
-    if (!item.statement || !item.statement->facts) return;
+    if (!item.facts()) return;
     const auto& items = session.work().request.items;
     const bool is_listed =
         !items.empty() && !std::less{}(&item, items.data()) && !std::less{}(&items.back(), &item);
@@ -172,10 +165,8 @@ void note_bind(session_state& session, server_link& link, const request_message&
     }
     const auto& content = routing::content_of(item.bound_statement()->facts);
     if (routing::needs_catalog(*content))
-        record_effects(
-            session, link,
-            possible_effects(session, content, link.node() == session.checkout.main_node()));
-    else if (link.node() == session.checkout.main_node())
+        record_effects(session, link, possible_effects(session, content, session.is_main(link)));
+    else if (session.is_main(link))
         note_written(session, possible_effects(session, content));  // FETCH may run the portal
 }
 
@@ -242,10 +233,10 @@ void note_execute(session_state& session, server_link& link, const request_messa
     if (session.client.settings->log_statement && item.statement &&
         !work.retry_buffer.is_retrying())
         session.client.log_statement(item.statement->text);
-    if (item.statement && item.statement->facts) {
-        work.progress.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
-        count_statements(session.cluster(), link, *item.statement->facts);
-        note_sent(session, link, item.statement->facts, item.statement->is_sql);
+    if (item.facts()) {
+        work.progress.has_executed |= item.facts()->first().kind != statement_kind::empty;
+        count_statements(session.cluster(), link, *item.facts());
+        note_sent(session, link, item.facts(), item.statement->is_sql);
         if (item.statement->has_bound_settings())
             note_bound_settings(session, link, *item.statement);
         log_node_statement(session.client, work, link, prefix_of('E'), item.statement->text);
@@ -266,8 +257,7 @@ void note_execute(session_state& session, server_link& link, const request_messa
 [[gnu::noinline]] bool send_rewritten_query(session_state& session, server_link& link,
                                             std::span<const std::byte> bytes)
 {
-    const auto text = protocol::as_text(bytes.subspan(protocol::frame_header::size));
-    const auto sql = session.ids().rewrite_query(link, text.substr(0, text.find('\0')));
+    const auto sql = session.ids().rewrite_query(link, *whole_query_text(bytes));
     if (!sql) return false;
     session.work().commit.give_up();
     internal_messages{session.home(), link, consumer::client}.query(*sql).send();
@@ -280,7 +270,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
                bool runs_content)
 {
     auto& work = session.work();
-    const bool is_main = link.node() == session.checkout.main_node();
+    const bool is_main = session.is_main(link);
     if (work.commit.is_enabled())
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
     if (session.client.settings->load_balance_driver_transactions)
@@ -318,7 +308,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
     if (facts->is_self_contained && !session.cluster().cache &&
         routing::begins_or_ends(facts->first())) {
         session.record.tracker.sent(*facts, *session.client.rules());
-        if (may_end_failed_state(facts->first())) work.progress.may_end_failed_state = true;
+        if (ends_failed_state(facts->first())) work.progress.may_end_failed_state = true;
         return;
     }
     const auto prepared = prepared_facts(session.record, *facts);
@@ -337,14 +327,15 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
         // Idle pooled connections must not block the statement. Pgpool-II does the same for DROP
         // DATABASE.
         if (each.wants_database_alone) session.cluster().leave_database(each.name);
-        if (may_end_failed_state(each)) work.progress.may_end_failed_state = true;
+        if (ends_failed_state(each) || each.effects_unknown)
+            work.progress.may_end_failed_state = true;
         if (is_main && each.kind != statement_kind::commit &&
             each.kind != statement_kind::rollback && each.change == routing::setting_change::none)
             session.transaction.require_primary();
         if (!facts->is_stateless) note_defined_settings(session, link, each);
         if (!is_main && takes_snapshot(each)) session.transaction.note_read_elsewhere();
         if (each.utility != routing::utility_kind::none || each.kind == statement_kind::maintenance)
-            link.catalog_counters.note_known_write(session.home().loop.now());
+            link.catalog_counters.note_known_write(session.now());
     }
     if (const auto* const sent_with = work.pipeline ? work.pipeline->current_effects() : nullptr)
         record_effects(session, link, *sent_with);
@@ -357,13 +348,9 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
 
 void enter_request(session_work& work)
 {
-    work.parses.clear();
-    work.executes.clear();
-    work.closes.clear();
-    work.bound.clear();
-    work.described.clear();
+    work.pending.clear();
     work.effects_text.clear();
-    work.prefetched.clear();
+    work.internal.forget_prefetched();
     work.progress = {};
     work.held.clear();
     if (work.commit.is_enabled()) work.commit.begin_request();
@@ -441,7 +428,7 @@ void send_query(session_state& session, server_link& link, const request_framing
     // Inside an extended request, an internal Query or Sync would end the transaction. The server
     // may also skip the client's Query, and keep the unnamed statement.
     const bool is_alone = !work.progress.has_embedded_query;
-    if (is_alone && framing.is_whole && work.request.facts.get() != work.request.plain_read &&
+    if (is_alone && framing.is_whole && !work.request.is_plain_read() &&
         must_discard_sequences(session, link, work.request.facts))
         send_internal_query(session.home(), link, "DISCARD SEQUENCES");
     note_query(session, link, bytes, framing.is_whole);
@@ -469,12 +456,10 @@ void note_message(session_state& session, server_link& link, const request_messa
     const bool is_on_standby = link.node() != checkout.main_node();
     const bool is_journaled = item.names_portal && !item.is_broken;  // can be undone on error
     // A Parse takes a snapshot, too.
-    if (is_on_standby && item.statement && item.statement->facts &&
-        takes_snapshot(item.statement->facts->first())) {
+    if (is_on_standby && item.facts() && takes_snapshot(item.facts()->first())) {
         session.transaction.note_read_elsewhere();
         if (item.type == 'P' || item.type == 'B') session.record.tracker.note_snapshot(true);
-    } else if ((item.type == 'P' || item.type == 'B') && item.statement && item.statement->facts &&
-               item.statement->facts->first().kind == statement_kind::select) {
+    } else if ((item.type == 'P' || item.type == 'B') && item.is(statement_kind::select)) {
         session.record.tracker.note_snapshot(false);
     }
     if (is_on_standby && (item.type == 'B' || item.type == 'E')) {
@@ -498,36 +483,40 @@ void note_message(session_state& session, server_link& link, const request_messa
                                                                 item.statement->content};
             log_node_statement(session.client, work, link, prefix_of('P'), item.statement->text);
         }
-        link.ledger.expect(expected_kind::parse, work.parses.add(item.statement));
+        link.ledger.expect(expected_kind::parse,
+                           work.pending.add(expected_kind::parse, item.statement));
         if (needs_internal_describe(item, after(item, input)))
             link.ledger.expect(expected_kind::describe_statement,
-                               work.described.add(item.statement), consumer::replay);
+                               work.pending.add(expected_kind::describe_statement, item.statement),
+                               consumer::replay);
         break;
     case 'B':
         if (item.statement)
             log_node_statement(session.client, work, link, prefix_of('B'), item.statement->text);
         note_bind(session, link, item);
-        tag = work.bound.add(item.statement);
+        tag = work.pending.add(expected_kind::bind, item.statement);
         if (is_journaled) work.portals.note_sent('B', link.node(), tag);
         link.ledger.expect(expected_kind::bind, tag);
         break;
-    case 'D':
+    case 'D': {
+        const auto kind =
+            item.names_portal ? expected_kind::describe_portal : expected_kind::describe_statement;
         log_node_statement(session.client, work, link, {}, "D message");
-        if (must_record_description(checkout, link, item)) tag = work.described.add(item.statement);
-        link.ledger.expect(item.names_portal ? expected_kind::describe_portal
-                                             : expected_kind::describe_statement,
-                           tag);
+        if (must_record_description(checkout, link, item))
+            tag = work.pending.add(kind, item.statement);
+        link.ledger.expect(kind, tag);
         break;
+    }
     case 'E':
         note_execute(session, link, item);
         // The completion of a plain read has no effects on the session.
-        if (!item.statement || !item.statement->facts || !item.statement->facts->is_plain_read)
-            tag = work.executes.add(item.statement);
+        if (!item.facts() || !item.facts()->is_plain_read)
+            tag = work.pending.add(expected_kind::execute, item.statement);
         link.ledger.expect(expected_kind::execute, tag);
         break;
     case 'C':
         log_node_statement(session.client, work, link, {}, "C message");
-        tag = work.closes.add(item.names_portal ? nullptr : item.statement);
+        tag = work.pending.add(expected_kind::close, item.names_portal ? nullptr : item.statement);
         if (item.names_portal) {
             if (is_journaled) work.portals.note_sent('C', link.node(), tag);
         } else if (!item.is_broken) {

@@ -35,7 +35,7 @@ commit_tracker::step next_step(session_state& session, const server_link& link, 
 {
     auto& commit = session.work().commit;
     const auto& tracker = session.record.tracker;
-    const bool is_main = link.node() == session.checkout.main_node();
+    const bool is_main = session.is_main(link);
     if (!is_main && !is_commit) return commit_tracker::step::none;
     if (!is_main || !link.run || tracker.status() == 'E' || session.work().progress.has_failed())
         commit.give_up();
@@ -87,7 +87,7 @@ void track_statements(session_state& session, const routing::query_facts& text)
 void mark_before_message(session_state& session, server_link& link, const request_message& item)
 {
     auto& work = session.work();
-    const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
+    const auto* const facts = item.facts().get();
     const bool is_commit = facts && is_plain_commit(*facts);
     if (item.type == 'F' || item.is_broken || (item.type == 'E' && !facts)) work.commit.give_up();
     if (item.type == 'H') work.progress.has_client_flush = true;
@@ -103,7 +103,7 @@ bool send_marked_query(session_state& session, server_link& link, std::span<cons
 {
     auto& work = session.work();
     auto& home = session.home();
-    if (work.request.facts.get() == work.request.plain_read) return false;
+    if (work.request.is_plain_read()) return false;
     auto sql = protocol::as_text(query.subspan(protocol::frame_header::size));
     const bool is_commit = is_plain_commit(*work.request.facts);
     if (sql.empty() || sql.find('\0') != sql.size() - 1 || has_parameter(sql))

@@ -69,10 +69,8 @@ bool expects_effect_check(session_state& session)
                possible_effects(session, text).catalog == routing::catalog_effect::unknown;
     };
     if (work.request.items.empty()) return is_unknown(work.request.facts);
-    return std::ranges::any_of(work.request.items, [&](const request_message& item) {
-        if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
-        const auto& text = item.statement->facts;
-        return is_unknown(item.statement->is_sql ? routing::content_of(text) : text);
+    return work.request.has_message([&](const request_message& item) {
+        return item.type == 'E' && item.statement && is_unknown(facts_run_by(*item.statement));
     });
 }
 

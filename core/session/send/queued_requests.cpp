@@ -49,13 +49,12 @@ const queued_request& resume_queued(session_state& session, server_link& link)
     session.transaction.enter_request(work.pipeline->main_node());
     begin_sending(session, link, framed, queued.bytes());
     work.progress.send_to(link.node());
-    session.pinning.note_request(session.home().loop.now());
+    session.pinning.note_request(session.now());
     if (session.client.catalog().has_changed_since(work.request.catalog_revision))
         link.residue.add(residue::hidden_settings);
     // DISCARD SEQUENCES can be due here only if catalog facts have expired since the request was
     // sent. Leave it to the next request.
-    if (work.request.facts.get() != work.request.plain_read &&
-        must_discard_sequences(session, link, work.request.facts))
+    if (!work.request.is_plain_read() && must_discard_sequences(session, link, work.request.facts))
         link.residue.add(residue::foreign_sequences);
     if (framed.type == request_framing::kind::query)
         expect_queued_query(session, link, queued.bytes());

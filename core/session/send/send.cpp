@@ -33,7 +33,7 @@ bool is_retryable(session_state& session)
     if (work.request.items.empty() || work.request.is_single_statement)
         return is_harmless(work.request.facts);
     return std::ranges::all_of(work.request.items, [&](const request_message& item) {
-        return item.type != 'F' && (!item.statement || is_harmless(item.statement->facts));
+        return item.type != 'F' && (!item.statement || is_harmless(item.facts()));
     });
 }
 
@@ -45,8 +45,7 @@ bool is_small_request(const client& client, const session_work& work,
         !framing.has_end)
         return false;
     return framing.type == request_framing::kind::query || work.request.is_single_statement ||
-           (framing.type == request_framing::kind::extended &&
-            std::ranges::count(work.request.items, 'E', &request_message::type) <= 1);
+           (framing.type == request_framing::kind::extended && work.request.count('E') <= 1);
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.
@@ -55,7 +54,7 @@ void save_for_retry(session_state& session, const server_link& link, const reque
 {
     auto& work = session.work();
     work.retry_buffer.forget();
-    const bool is_main = link.node() == session.checkout.main_node();
+    const bool is_main = session.is_main(link);
     if (session.transaction.status() != 'I' || session.checkout.is_exclusive ||
         (is_main && !is_retryable(session)))
         return;
@@ -127,8 +126,8 @@ void save_for_retry_in_transaction(session_state& session, const server_link& li
 {
     auto& work = session.work();
     if (work.progress.has_earlier_snapshot) return;
-    const bool may_move = link.node() != session.checkout.main_node() &&
-                          work.request.reason != routing::reason::portal_place;
+    const bool may_move =
+        !session.is_main(link) && work.request.reason != routing::reason::portal_place;
     if (may_move ? is_small_request(session.client, work, framing)
                  : may_retry_in_transaction(session, framing))
         work.retry_buffer.save_request(bytes, !may_move);
@@ -152,7 +151,7 @@ void send_request(session_state& session, server_link& link, const request_frami
         close_dropped_statements(session.home(), session.record, link,
                                  framing.type != request_framing::kind::extended);
     const bool is_idle = link.ledger.is_idle();
-    if (link.catalog_counters.wants_baseline(session.home().loop.now()) && is_new && is_idle &&
+    if (link.catalog_counters.wants_baseline(session.now()) && is_new && is_idle &&
         link.node() == main && transaction.status() == 'I' && framing.is_whole) [[unlikely]]
         queue_counter_baseline(session, link);
     if (framing.type != request_framing::kind::query && is_idle)
@@ -163,7 +162,7 @@ void send_request(session_state& session, server_link& link, const request_frami
     // reset assumes. It may leave unnoticed settings, so the next client needs another reset.
     if (session.client.catalog().has_changed_since(work.request.catalog_revision)) [[unlikely]]
         link.residue.add(residue::hidden_settings);
-    link.last_request_at = session.home().loop.now();
+    link.last_request_at = session.now();
     link.residue.add(residue::client_requests);
     // Leading SET commands fire no trigger, and their connection may yet be exchanged.
     if (session.pinning.last_request_at() != clock::time_point::min() ||

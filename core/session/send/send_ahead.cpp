@@ -146,7 +146,7 @@ bool runs_one_statement(const session_work& work)
         types += item.type;
         if (item.type == 'S') break;
         if (!item.statement || item.statement != work.request.items.front().statement ||
-            item.statement->facts != work.request.facts || item.name_bytes > 0)
+            item.facts() != work.request.facts || item.name_bytes > 0)
             return false;
     }
     return work.request.facts &&
@@ -165,7 +165,7 @@ bool begin_pipeline(session_state& session, const server_link& link, const reque
         return false;
     // The client does not expect a deferred BEGIN, a reset or a replayed Parse to fail, so nothing
     // is pipelined after them.
-    const bool has_replayed = !replaces_unnamed(work.request.items) && work.parses.size() > 0;
+    const bool has_replayed = !work.request.replaces_unnamed() && work.pending.parses().size() > 0;
     if (work.progress.has_sent_deferred_begin || work.progress.has_sent_reset || has_replayed ||
         work.retry_buffer.is_retrying() || session.transaction.status() == 'E')
         return false;
@@ -173,16 +173,15 @@ bool begin_pipeline(session_state& session, const server_link& link, const reque
     const bool is_main = link.node() == checkout.main_node();
     const auto found = pipelined_effects(session, is_main);
     if (!found) return false;
-    work.pipeline =
-        std::make_unique<pipeline>(link.node(), checkout.main_node(),
-                                   session.transaction.status() != 'I', session.home().loop.now());
+    work.pipeline = std::make_unique<pipeline>(link.node(), checkout.main_node(),
+                                               session.transaction.status() != 'I', session.now());
     session.causal.begin_pipeline(current.bytes);
     const auto& statement = work.request.facts->first();
     const auto effect = classify_request(statement, *found, is_main);
     const bool writes =
         effect != request_effect::commit && session.record.tracker.unit_may_commit();
     note_pipelined(session, statement, writes ? request_effect::write : effect,
-                   replaces_unnamed(work.request.items));
+                   work.request.replaces_unnamed());
     return true;
 }
 
@@ -278,8 +277,7 @@ bool send_next(session_state& session, server_link& link)
     const auto effect = next.effect;
     pipeline.push(std::move(next));
     const auto& sent = pipeline.queued().back();
-    note_pipelined(session, sent.request.facts->first(), effect,
-                   replaces_unnamed(sent.request.items));
+    note_pipelined(session, sent.request.facts->first(), effect, sent.request.replaces_unnamed());
     write_request(session.home(), link, sent);
     return true;
 }
@@ -295,7 +293,7 @@ void send_ahead(session_state& session, server_link& link, const request_framing
     if (!work.pipeline && !begin_pipeline(session, link, current)) return;
     auto& pipeline = *work.pipeline;
     const auto& checkout = session.checkout;
-    if (pipeline.has_advanced() && (pipeline.has_expired(session.home().loop.now()) ||
+    if (pipeline.has_advanced() && (pipeline.has_expired(session.now()) ||
                                     (checkout.shares_connections() && !pipeline.is_in_block() &&
                                      checkout.has_waiting_clients())))
         return pipeline.close();

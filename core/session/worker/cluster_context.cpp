@@ -110,8 +110,7 @@ bool cluster_context::has_replayed(int node, std::uint64_t ticket) const
     if (ticket == 0 || node == view->primary) return true;
     // Behind a reader endpoint, the LSN may have been read from another server than the session
     // would reach.
-    if (!view->is_valid(node) || view->nodes[static_cast<std::size_t>(node)].may_be_several)
-        return false;
+    if (!view->is_valid(node) || view->at(node).may_be_several) return false;
     if (causal.has_replayed(node, ticket)) return true;
     causal.want();
     return false;
