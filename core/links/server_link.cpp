@@ -90,11 +90,7 @@ void server_link::note_plans_discarded()
 
 void server_link::note_discard_all()
 {
-    if (settings_version != 0) isolation = link_isolation::unknown;
-    settings_version = 0;
-    settings.reset();
-    statements.clear();
-    names_to_close.clear();
+    return_to_defaults();
     last_holder = {};
     catalog_ = nullptr;
     residue.note_discard_all();
@@ -153,7 +149,7 @@ void server_link::restart_login()
 
 void server_link::park()
 {
-    always_assert(ledger.is_idle() && output.is_empty() && carry.empty() && skip_bytes == 0);
+    always_assert(ledger.is_idle() && output.is_empty() && input.is_empty());
     always_assert(cancels_under_way == 0);
     login_notices = {};
     transport.pause();

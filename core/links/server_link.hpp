@@ -9,12 +9,11 @@
 #include "core/links/message_run.hpp"
 #include "core/links/pending_output.hpp"
 #include "core/links/pool_slot.hpp"
+#include "core/links/replayed_state.hpp"
+#include "core/links/reply_input.hpp"
 #include "core/prepared/plan_age.hpp"
-#include "core/prepared/prepared_statements.hpp"
 #include "core/runtime/net/transport.hpp"
-#include "core/settings/custom_names.hpp"
 #include "core/settings/listed_settings.hpp"
-#include "core/settings/session_settings.hpp"
 #include "core/statistics/census.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "protocol/reply_ledger.hpp"
@@ -34,13 +33,10 @@ namespace pgtorii::core {
 class link_pool;
 struct pool;
 
-/// default_transaction_isolation of a link, as far as it matters.
-enum class link_isolation : std::uint8_t { unknown, read_committed, repeatable_read, serializable };
-
 /// One connection to a server, with the record of what it has: its state there, what it owes, what
 /// was prepared on it. Belongs to one session (on that session's worker), or, parked, to the pool.
 /// Its place in the budget of its node goes back when it is destroyed.
-class server_link {
+class server_link : public replayed_state {
 public:
     server_link(link_pool& owner, std::shared_ptr<pool> home, int node_id);
     ~server_link();
@@ -58,11 +54,7 @@ public:
     pending_output output;
     /// While it has this much to send, nothing more is read for it from a client.
     static constexpr std::size_t output_bytes_max = 64 * 1024;
-    /// The start of a message whose rest has not come: it must be read as one piece.
-    std::vector<std::byte> carry;
-    /// Bytes of a message being streamed through that are still to come.
-    std::size_t skip_bytes = 0;
-    bool skip_is_forwarded = true;
+    reply_input input;
 
     ha::socket_address address;  ///< Where it is connected to: a cancel request goes there too.
     std::uint32_t backend_pid = 0;
@@ -76,21 +68,13 @@ public:
     bool is_authenticated = false;         ///< The server has said AuthenticationOk.
     connection_residue residue;
     bool is_broken() const { return residue.has(residue::broken); }
-    std::size_t transaction_settings = 0;  ///< So many SETs of the transaction were brought here.
-    link_isolation isolation = link_isolation::unknown;  ///< Of the transactions to come here.
 
     /// Stands for its role, its defaults and its server's configuration at login. Zero: its results
     /// are not cached.
     std::uint64_t cache_version = 0;
     /// Transactions are READ COMMITTED unless the session chooses another level.
     bool defaults_to_read_committed = false;
-    /// Of the session's record of settings, as brought here; unknown_version: as `settings` says.
-    std::uint64_t settings_version = 0;
-    static constexpr std::uint64_t unknown_version = ~std::uint64_t{0};
-    session_settings::link_settings_ptr settings;  ///< As last brought here, whoever it was.
-    core::custom_names custom_names;       ///< That the server knows, until the connection ends.
-    core::custom_names names_before;       ///< The unit at hand.
-    core::custom_names unconfirmed_names;  ///< That the session may have defined: confirm_names().
+
     core::catalog_counters catalog_counters;
     core::listed_settings listed_settings;
 
@@ -113,7 +97,7 @@ public:
     core::judged_names judged_names;
 
     core::plan_age plan_age;
-    std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
+
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
     /// there, of whatever session.
     void note_close_sent(const std::string& name);
@@ -141,7 +125,7 @@ public:
     bool began_in_recovery = false;  ///< As a server has told that does not report in_hot_standby.
     /// DISCARD SEQUENCES goes to the server inside a unit, which may skip it.
     void note_sequences_discarded() { sequences_are_new_ = has_unsettled_ = true; }
-    std::vector<std::string> names_to_close;  ///< Of those, what the session may have forgotten.
+
     std::uint32_t cancels_under_way =
         0;  ///< While not zero, nothing new is sent and it is not handed on.
 
@@ -193,17 +177,11 @@ public:
     bool is_at_rest() const
     {
         return status == 'I' && ledger.is_idle() && !ledger.may_owe_more() &&
-               cancels_under_way == 0 && output.is_empty() && carry.empty() && skip_bytes == 0 &&
+               cancels_under_way == 0 && output.is_empty() && input.is_empty() &&
                transport.is_open();
     }
     /// Nothing of any session is on it: it is as after its login.
-    bool is_fresh() const
-    {
-        return settings_version == 0 && !settings && last_holder == session_key{} &&
-               std::ranges::all_of(statements, [](const auto& each) {
-                   return each.second.id == catalog_statement;
-               });
-    }
+    bool is_fresh() const { return last_holder == session_key{} && has_defaults(); }
     /// DISCARD PLANS has run on it.
     void note_plans_discarded();
     /// DISCARD ALL has run on it: it is fresh.

@@ -221,10 +221,8 @@ bool listening_connection::read_messages()
     const auto scratch = home_.loop.scratch();
     const auto count = link_->transport.read(scratch);
     if (count.has_error()) return fail("The server closed the connection.");
-    auto& input = link_->carry;
-    const auto received = scratch.first(*count);
-    input.insert(input.end(), received.begin(), received.end());
-    std::span<const std::byte> rest{input};
+    link_->input.append(scratch.first(*count));
+    auto rest = link_->input.unread();
     while (const auto header = protocol::peek_header(rest)) {
         if (!protocol::is_possible(protocol::server_lengths, *header) ||
             header->total() > listening_message_bytes_max)
@@ -235,7 +233,7 @@ bool listening_connection::read_messages()
             return false;
         rest = rest.subspan(header->total());
     }
-    input.erase(input.begin(), input.end() - std::ssize(rest));
+    link_->input.keep(rest);
     return true;
 }
 

@@ -23,7 +23,6 @@
 #include "core/session/route/route.hpp"
 #include "core/session/route/session_setup.hpp"
 #include "core/session/route/standby_transactions.hpp"
-#include "core/session/send/queued_requests.hpp"
 #include "core/session/send/send.hpp"
 
 #include <utility>

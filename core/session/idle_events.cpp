@@ -36,26 +36,26 @@ bool handle_idle_connection_loss(session_state& session, server_link& link)
     // The primary may have changed or be down, so the node with the session's state counts too.
     const bool is_main =
         &link == session.checkout.main_connection() || link.node() == session.pinning.state_node();
-    if (link.skip_bytes > 0 && link.skip_is_forwarded) {
+    if (link.input.is_forwarding()) {
         link.residue.add(residue::broken);
         return false;  // an error cannot follow a partly forwarded message
     }
     const int node = link.node();
-    const bool has_transaction = session.transaction.status() != 'I';
-    const bool has_specific_error =
+    auto situation = loss_between_requests(session, is_main);
+    situation.is_terminated_by_admin =
         work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
-    if (is_main && has_transaction && !has_unmovable_state(session) && !has_specific_error) {
-        session.cluster().request_health_check(node);
-        lose_idle_transaction(session, link);
-        return true;
-    }
-    if (is_main && (has_transaction || has_unmovable_state(session))) {
+    if (loss_of(situation) == loss::session_ends) {
         if (!session.client.is_gone)
             session.client.send_fatal(
                 work.lost_error ? *work.lost_error
                                 : state_lost_error(session.checkout, session.pinning, node));
         link.residue.add(residue::broken);
         return false;
+    }
+    if (loss_of(situation) == loss::rolled_back) {
+        session.cluster().request_health_check(node);
+        lose_idle_transaction(session, link);
+        return true;
     }
     // No work was in progress, so the next statement simply gets a new connection.
     if (!work.lost_error) session.cluster().request_health_check(node);

@@ -149,10 +149,10 @@ struct cluster_view {
     std::uint64_t loss_count = 0;
     bool is_synchronous = false;  ///< The primary has synchronous_standby_names.
 
-    /// Whether there is such a node, and it is in use.
     /// The node must exist.
     const node_view& at(int node) const { return nodes[static_cast<std::size_t>(node)]; }
 
+    /// Whether there is such a node, and it is in use.
     bool is_valid(int node) const
     {
         const auto id = static_cast<std::size_t>(node);

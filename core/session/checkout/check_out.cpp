@@ -25,13 +25,13 @@ void report_lost_connection(session_state& session, server_link& link)
 {
     auto& client = session.client;
     const int node = link.node();
-    const protocol::pg_error lost{.sqlstate = "08006",
-                                  .message = fmt::format("connection to server {} was lost", node)};
-    if (has_unmovable_state(session)) return client.end_session(lost);
-    const bool has_transaction = session.transaction.status() != 'I';
-    client.refuse(has_transaction ? rolled_back_error(node) : lost);
+    auto situation = loss_between_requests(session, true);
+    situation.is_awaited = true;
+    if (loss_of(situation) == loss::session_ends)
+        return client.end_session(connection_lost_error(node));
+    client.refuse(error_of_loss(situation, node));
     drop_connection(session, link);
-    if (has_transaction) lose_transaction(session);
+    if (situation.in_transaction) lose_transaction(session);
 }
 
 }  // namespace

@@ -208,9 +208,7 @@ void release_idle_connections(session_state& session)
         if (are_plans_private) link->residue.add(residue::private_plans);
         if (!link->watches_catalog()) [[unlikely]]
             link->watch_catalog(session.client.catalog());
-        link->names_to_close.clear();
-        link->settings_version = server_link::unknown_version;
-        link->transaction_settings = 0;
+        link->leave_session();
     }
     checkout.release_connections();
 }

@@ -116,7 +116,7 @@ bool reroute(session_state& session, request_route& route, const opening& outcom
         client.end_session(error);
         return false;
     }
-    if (has_transaction && !has_unmovable_state(session)) {
+    if (loss_of(loss_between_requests(session, true)) == loss::rolled_back) {
         client.send_error(rolled_back_error(route.node));
         lose_transaction(session);
         return false;
@@ -158,16 +158,16 @@ bool handle_unusable_connection(session_state& session, request_route& route, se
     // The client never sees the error of this replay: the connection is closed, and the primary
     // serves the request.
     opening failed;
-    failed.error = {.sqlstate = "08006",
-                    .message = fmt::format("connection to server {} was lost", route.node)};
-    if (is_main && has_unmovable_state(session)) {
+    failed.error = connection_lost_error(route.node);
+    const auto outcome = loss_of(loss_between_requests(session, is_main));
+    if (outcome == loss::session_ends) {
         // Temporary tables, locks and similar state are lost. On another connection the client
         // would continue without noticing that.
         if (session.work().lost_error) failed.error = *session.work().lost_error;
         session.client.end_session(failed.error);
         return false;
     }
-    if (is_main && session.transaction.status() != 'I') {
+    if (outcome == loss::rolled_back) {
         drop_at_checkout(session, link);
         return true;  // the caller restarts the transaction elsewhere, or fails it
     }

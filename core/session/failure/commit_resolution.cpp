@@ -124,7 +124,7 @@ task<bool> complete_request(session_state& session, server_link& link,
     protocol::message_buffer parameters;
     const bool has_parameters = !session.work().commit.has_reported_parameter ||
                                 co_await add_parameters(session, link, parameters);
-    link.skip_bytes = 0;
+    link.input = {};
     link.ledger = std::move(pending_replies);
     session.transaction.set_node(link.node());
     session.transaction.note_write();

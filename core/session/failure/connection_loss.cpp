@@ -141,6 +141,14 @@ task<bool> is_gone_after_probe(client& client, checkout& checkout, int node)
     co_return was_absent.value_or(false);
 }
 
+loss_situation loss_between_requests(const session_state& session, bool is_main)
+{
+    return {.is_awaited = false,
+            .is_main = is_main,
+            .has_unmovable_state = has_unmovable_state(session),
+            .in_transaction = session.transaction.status() != 'I'};
+}
+
 bool ends_for_new_primary(session_state& session, int node)
 {
     const int former = session.pinning.state_node();
@@ -226,7 +234,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
     // Use the primary from the start of the request, because it may be marked as down by now.
     const int main = transaction.writing_node();
     const bool is_main = session.checkout.is_exclusive || node == main;
-    const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
+    const bool is_cut = link.input.is_forwarding();
     const bool was_joined = link.residue.has(residue::read_transaction) && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
     const auto server_error = std::exchange(work.lost_error, nullptr);

@@ -2,6 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/session_state.hpp"
+#include "core/session/replies/loss.hpp"
 
 #include <chrono>
 #include <optional>
@@ -18,6 +19,9 @@ runtime::task<bool> is_gone(client& client, checkout& checkout, int node);
 /// Like is_gone(), but also waits for a slow probe, because the answer decides whether a request
 /// or a session survives. A busy server that shuts down takes long to reject a connection.
 runtime::task<bool> is_gone_after_probe(client& client, checkout& checkout, int node);
+/// Describes the loss of a connection on which no request of the client is running.
+loss_situation loss_between_requests(const session_state& session, bool is_main);
+
 /// Ends the session, and returns true, if `node` is the primary but the session may have state on a
 /// former one. Going on without that state would give wrong answers.
 bool ends_for_new_primary(session_state& session, int node);

@@ -3,7 +3,7 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/replies.hpp"
-#include "core/session/send/queued_requests.hpp"
+#include "core/session/send/send.hpp"
 
 #include <sys/socket.h>
 

@@ -73,7 +73,7 @@ task<bool> answer_after_describe(session_state& session, const request_framing& 
 {
     const bool is_shared = session.cluster().cache->shared != nullptr;
     // A cached reply must not overtake the description.
-    if (link.ledger.is_settled() && link.skip_bytes == 0) {
+    if (link.ledger.is_settled() && !link.input.is_in_long_message()) {
         if (session.causal.is_cluster_wide()) co_await wait_for_snapshot(session, framing);
         if (!is_shared && answer_from_cache(session, framing, route)) co_return true;
         if (is_shared && co_await answer_from_memcached(session, framing, route)) co_return true;

@@ -200,9 +200,8 @@ public:
     /// Returns true if a message to the client is incomplete, so that nothing else may be sent.
     bool has_partial_reply() const
     {
-        return std::ranges::any_of(links, [](const auto& link) {
-            return link->skip_bytes > 0 && link->skip_is_forwarded;
-        });
+        return std::ranges::any_of(links,
+                                   [](const auto& link) { return link->input.is_forwarding(); });
     }
     /// Returns a server's startup parameters as the client is to receive them.
     welcome startup_parameters_of(const server_link& link) const;

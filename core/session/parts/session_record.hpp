@@ -1,9 +1,7 @@
 #pragma once
 
-#include "core/prepared/prepared_statements.hpp"
+#include "core/links/replayed_state.hpp"
 #include "core/session/parts/temporary_tables.hpp"
-#include "core/settings/custom_names.hpp"
-#include "core/settings/session_settings.hpp"
 #include "core/settings/shared_settings.hpp"
 #include "routing/rules/session_tracker.hpp"
 
@@ -11,12 +9,8 @@
 
 namespace pgtorii::core {
 
-/// Holds the session state that can be replayed on any server.
-struct session_record {
-    session_settings settings;
-    /// Custom settings that the client has defined on any server.
-    core::custom_names custom_names;
-    prepared_statements prepared;
+/// Holds what pgtorii knows of a session's state.
+struct session_record : replayable_state {
     temporary_tables temporary;  ///< Only their names; they cannot be replayed.
     routing::session_tracker tracker;
     /// Holds the last unnamed statement, and the rules by which it was parsed.

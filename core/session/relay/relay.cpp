@@ -10,7 +10,7 @@
 #include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/standby_transactions.hpp"
-#include "core/session/send/queued_requests.hpp"
+#include "core/session/send/send.hpp"
 #include "core/session/send/send_ahead.hpp"
 
 #include <utility>
@@ -35,7 +35,7 @@ void note_waiting(session_state& session, server_link& link)
 {
     // If the client has paused without a Flush, the server still buffers the end of a long row,
     // which the rest of the request would wait for.
-    if (session.work().progress.is_segmented() && link.skip_bytes > 0)
+    if (session.work().progress.is_segmented() && link.input.is_in_long_message())
         send_flush(session.home(), session.work(), link);
     if (!is_waiting_for_client(session.stream, session.work(), link)) return;
     if (link.ledger.is_settled()) {

@@ -86,7 +86,7 @@ task<> serve_command_segment(session_state& session, server_link& link,
 bool may_take_segment(const client& client, const server_link& link)
 {
     return client.output.is_empty() && link.output.size() < server_link::output_bytes_max &&
-           link.ledger.size() < ledger_size_max && link.skip_bytes == 0;
+           link.ledger.size() < ledger_size_max && !link.input.is_in_long_message();
 }
 
 task<served_segment> serve_segment(session_state& session, server_link& link)

@@ -9,9 +9,10 @@
 
 namespace pgtorii::core {
 
-/// The circumstances in which a server connection is lost during a statement.
+/// The circumstances in which a server connection is lost.
 struct loss_situation {
-    bool is_main = false;  ///< The connection took the session's writes, not only reads.
+    bool is_awaited = true;  ///< The client waits for a request that cannot run elsewhere.
+    bool is_main = false;    ///< The connection took the session's writes, not only reads.
     bool has_unmovable_state = false;  ///< The session had state there that cannot be replayed.
     bool loses_setting = false;        ///< A SET outside a transaction block has no answer.
     bool is_terminated_by_admin =
@@ -24,20 +25,29 @@ struct loss_situation {
 
 /// The consequence of a lost connection for the client.
 enum class loss : std::uint8_t {
+    unnoticed,     ///< The next request gets another connection.
     session_ends,  ///< FATAL
     unknown,       ///< 08007: the transaction may have committed.
-    rolled_back,   ///< 40001: the transaction was rolled back, and the client must end it.
+    rolled_back,   ///< 40001, unless the transaction can move: see may_move_transaction().
     failed,        ///< 08006: the statement has no answer, and has changed nothing.
 };
 
+/// Decides every loss: between requests, during a checkout, and during a request.
 constexpr loss loss_of(const loss_situation& situation)
 {
     if (situation.loses_setting) return loss::session_ends;
-    if (!situation.is_main) return situation.in_transaction ? loss::rolled_back : loss::failed;
-    if (situation.has_unmovable_state || situation.is_terminated_by_admin)
-        return loss::session_ends;
-    if (situation.may_be_committed) return loss::unknown;
+    if (situation.is_main && situation.has_unmovable_state) return loss::session_ends;
+    // A standby joins the transaction again at its next read.
+    if (!situation.is_awaited && !(situation.is_main && situation.in_transaction))
+        return loss::unnoticed;
+    if (situation.is_main && situation.is_terminated_by_admin) return loss::session_ends;
+    if (situation.is_main && situation.may_be_committed) return loss::unknown;
     return situation.in_transaction ? loss::rolled_back : loss::failed;
+}
+
+inline protocol::pg_error connection_lost_error(int node)
+{
+    return {.sqlstate = "08006", .message = fmt::format("connection to server {} was lost", node)};
 }
 
 /// Returns the error for a transaction that was lost with its server.
@@ -60,8 +70,7 @@ inline protocol::pg_error error_of_loss(const loss_situation& situation, int nod
         if (!situation.why_unknown.empty()) error.detail.append(" ").append(situation.why_unknown);
         error.hint = {};
     } else if (loss_of(situation) == loss::failed) {
-        error.sqlstate = "08006";
-        error.detail = error.hint = {};
+        return connection_lost_error(node);
     }
     return error;
 }

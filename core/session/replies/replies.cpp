@@ -407,7 +407,7 @@ void forward_and_log(session_state& session, server_link& link, std::span<const 
     auto& client = session.client;
     constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
     constexpr std::size_t ready_bytes = ready_header.size() + 1;
-    const bool ends_ready = link.ledger.is_idle() && link.skip_bytes == 0 &&
+    const bool ends_ready = link.ledger.is_idle() && !link.input.is_in_long_message() &&
                             passed.size() >= ready_bytes &&
                             protocol::as_text(passed.last(ready_bytes)).starts_with(ready_header);
     pass(session, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
@@ -435,13 +435,13 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
     auto& client = session.client;
     std::size_t at = 0;
     std::size_t unsent_from = 0;  // the bytes from here up to `at` are to be forwarded
-    if (link.skip_bytes > 0) {
-        at = std::min(link.skip_bytes, bytes.size());
-        link.skip_bytes -= at;
-        if (!link.skip_is_forwarded) unsent_from = at;
+    if (link.input.is_in_long_message()) {
+        const bool is_forwarded = link.input.is_forwarding();
+        at = link.input.take_long_part(bytes.size());
+        if (!is_forwarded) unsent_from = at;
         if (auto* const result = work.internal.result(); result && !result->rows.empty())
             result->rows.back().append(protocol::as_text(bytes.first(at)));
-        if (link.skip_bytes == 0 && client.has_held_notices()) {
+        if (!link.input.is_in_long_message() && client.has_held_notices()) {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at;
             client.is_mid_message = false;
@@ -500,8 +500,7 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         }
         at += available;
         if (!is_whole) {
-            link.skip_bytes = header->total() - available;
-            link.skip_is_forwarded = is_for_client;
+            link.input.begin_long_message(header->total() - available, is_for_client);
             break;
         }
         if (header->type == 'Z' && is_between_requests(work, link)) break;
@@ -514,6 +513,20 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         forward_and_log(session, link, bytes.subspan(unsent_from, at - unsent_from),
                         bytes.subspan(first, at - first));
     return at;
+}
+
+/// Handles the current request's replies among `bytes`, and leaves the rest in the connection's
+/// input. Returns false for an unexpected message.
+bool handle_input(session_state& session, server_link& link, std::span<const std::byte> bytes)
+{
+    auto& client = session.client;
+    if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
+    client.is_mid_message = true;
+    const auto used = scan_replies(session, link, bytes);
+    client.is_mid_message = session.checkout.has_partial_reply();
+    link.input.keep(bytes.subspan(used.value_or(bytes.size())));
+    if (client.has_held_notices()) client.release_notices();
+    return used.has_value();
 }
 
 }  // namespace
@@ -534,20 +547,8 @@ bool apply_replies(session_state& session, server_link& link, std::span<const st
 
 void apply_saved_replies(session_state& session, server_link& link)
 {
-    auto& client = session.client;
-    auto& pipeline = *session.work().pipeline;
-    if (pipeline.replies().empty()) return;
-    if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
-    client.is_mid_message = true;
-    const auto used = scan_replies(session, link, pipeline.replies());
-    client.is_mid_message = session.checkout.has_partial_reply();
-    if (!used) link.residue.add(residue::lost);
-    pipeline.consume_replies(used.value_or(pipeline.replies().size()));
-    if (!is_between_requests(session.work(), link)) {
-        link.carry.assign(pipeline.replies().begin(), pipeline.replies().end());
-        pipeline.consume_replies(link.carry.size());
-    }
-    if (client.has_held_notices()) client.release_notices();
+    const auto saved = link.input.unread();
+    if (!saved.empty() && !handle_input(session, link, saved)) link.residue.add(residue::lost);
 }
 
 bool read_replies(session_state& session, server_link& link)
@@ -558,30 +559,20 @@ bool read_replies(session_state& session, server_link& link)
         client.batch_output();
     }
     const auto scratch = session.home().loop.scratch();
-    const auto carried = link.carry.size();
-    if (carried > 0) std::ranges::copy(link.carry, scratch.begin());
+    const auto carried = link.input.unread().size();
+    if (carried > 0) std::ranges::copy(link.input.unread(), scratch.begin());
     const auto bytes_read = link.transport.read(scratch.subspan(carried));
     if (bytes_read.has_error()) return false;
     if (*bytes_read == 0) return true;
     if (!client.is_served) session.work().drained_bytes += *bytes_read;
-    if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
-    link.carry.clear();
+
     auto bytes = scratch.first(carried + *bytes_read);
     // An ErrorResponse ends with a zero byte, and a ReadyForQuery never does.
-    if (bytes.back() == std::byte{0} && link.skip_bytes == 0 &&
+    if (bytes.back() == std::byte{0} && !link.input.is_in_long_message() &&
         session.work().retry_buffer.can_retry() && link.node() == session.work().progress.node())
         [[unlikely]]
         bytes = remove_interrupted_result(bytes);
-    client.is_mid_message = true;
-    const auto used = scan_replies(session, link, bytes);
-    client.is_mid_message = session.checkout.has_partial_reply();
-    if (!used) return false;
-    if (is_between_requests(session.work(), link)) [[unlikely]]
-        session.work().pipeline->save_replies(bytes.subspan(*used));
-    else
-        link.carry.assign(bytes.begin() + static_cast<std::ptrdiff_t>(*used), bytes.end());
-    if (client.has_held_notices()) client.release_notices();
-    return true;
+    return handle_input(session, link, bytes);
 }
 
 bool pump_replies(session_state& session, server_link& link)

@@ -33,13 +33,6 @@ queued_request& pipeline::advance()
     return *current_;
 }
 
-void pipeline::save_replies(std::span<const std::byte> bytes)
-{
-    always_assert(replies().empty());
-    replies_.assign(bytes.begin(), bytes.end());
-    replies_offset_ = 0;
-}
-
 std::string pipeline::take_retryable()
 {
     using enum request_effect;

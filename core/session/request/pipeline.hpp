@@ -107,13 +107,6 @@ public:
     {
         return current_ ? &current_->effects : nullptr;
     }
-    /// Keeps the bytes that were read after the current request's ReadyForQuery.
-    void save_replies(std::span<const std::byte> bytes);
-    std::span<const std::byte> replies() const
-    {
-        return std::span{replies_}.subspan(replies_offset_);
-    }
-    void consume_replies(std::size_t count) { replies_offset_ += count; }
 
     // Losing the connection.
     /// Removes the trailing requests that can be retried, and returns their messages. A read that
@@ -124,15 +117,16 @@ public:
     /// Returns true if a queued request writes or commits.
     bool has_writes() const;
 
-    /// Suspends the cached results of the tables that queued requests write.
-    pending_writes cache_guard;
+    /// Suspends the cached results of the tables that queued requests write, while this object
+    /// lives.
+    pending_writes& cache_guard() { return cache_guard_; }
 
 private:
+    pending_writes cache_guard_;
     std::deque<queued_request> queued_;
     std::optional<queued_request> current_;
     std::size_t bytes_ = 0;
-    std::vector<std::byte> replies_;
-    std::size_t replies_offset_ = 0;
+
     int node_;
     int main_;
     clock::time_point began_;

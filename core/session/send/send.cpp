@@ -9,6 +9,7 @@
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/canceled_waits.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "core/session/send/effect_checks.hpp"
 #include "protocol/writer.hpp"
@@ -84,6 +85,53 @@ bool may_retry_in_transaction(const session_state& session, const request_framin
             work.request.facts->first().kind != routing::statement_kind::rollback);
 }
 
+/// Keeps a request of a transaction block if it may be retried. Its effects must be recorded.
+void save_for_retry_in_transaction(session_state& session, const server_link& link,
+                                   const request_framing& framing, std::span<const std::byte> bytes)
+{
+    auto& work = session.work();
+    if (work.progress.has_earlier_snapshot) return;
+    const bool may_move =
+        !session.is_main(link) && work.request.reason != routing::reason::portal_place;
+    if (may_move ? is_small_request(session.client, work, framing)
+                 : may_retry_in_transaction(session, framing))
+        work.retry_buffer.save_request(bytes, !may_move);
+}
+
+/// Makes a request the current one, whether it is about to be sent or was sent ahead. `main` is the
+/// node of its writes.
+void begin_request(session_state& session, const server_link& link, const request_framing& framing,
+                   std::span<const std::byte> bytes, int main)
+{
+    auto& work = session.work();
+    session.transaction.enter_request(main);
+    session.transaction.forget_ended_reads();
+    enter_request(work);
+    work.progress.has_earlier_snapshot = session.record.tracker.has_standby_snapshot();
+    if (link.residue.has(residue::read_transaction)) note_standby_use(session.client, work);
+    work.reads.before_read(session.cluster().view->loss_count);
+    save_for_retry(session, link, framing, bytes);
+}
+
+/// Records that `link` serves the current request, or its next segment.
+void begin_segment(session_state& session, server_link& link, const request_framing& framing)
+{
+    auto& work = session.work();
+    work.progress.send_to(link.node());
+    // The request has waited, and was analyzed with older catalog facts than the connection's last
+    // reset assumes. It may leave unnoticed settings, so the next client needs another reset.
+    if (session.client.catalog().has_changed_since(work.request.catalog_revision)) [[unlikely]]
+        link.residue.add(residue::hidden_settings);
+    link.residue.add(residue::client_requests);
+    // Leading SET commands fire no trigger, and their connection may yet be exchanged.
+    if (session.pinning.last_request_at() != clock::time_point::min() ||
+        session.checkout.shares_connections() || !framing.is_whole || work.pipeline ||
+        !cannot_see_custom_settings(session.transaction, work))
+        session.pinning.note_request(session.now());
+    if (framing.type != request_framing::kind::query && work.request.is_single_statement)
+        record_portal(session.transaction, work, link.node());
+}
+
 }  // namespace
 
 void queue_begin(session_state& session, server_link& link)
@@ -109,30 +157,6 @@ void record_portal(const transaction& transaction, session_work& work, int node)
                                   node);
 }
 
-void begin_sending(session_state& session, const server_link& link, const request_framing& framing,
-                   std::span<const std::byte> bytes)
-{
-    session.transaction.forget_ended_reads();
-    enter_request(session.work());
-    session.work().progress.has_earlier_snapshot = session.record.tracker.has_standby_snapshot();
-    if (link.residue.has(residue::read_transaction))
-        note_standby_use(session.client, session.work());
-    session.work().reads.before_read(session.cluster().view->loss_count);
-    save_for_retry(session, link, framing, bytes);
-}
-
-void save_for_retry_in_transaction(session_state& session, const server_link& link,
-                                   const request_framing& framing, std::span<const std::byte> bytes)
-{
-    auto& work = session.work();
-    if (work.progress.has_earlier_snapshot) return;
-    const bool may_move =
-        !session.is_main(link) && work.request.reason != routing::reason::portal_place;
-    if (may_move ? is_small_request(session.client, work, framing)
-                 : may_retry_in_transaction(session, framing))
-        work.retry_buffer.save_request(bytes, !may_move);
-}
-
 void send_request(session_state& session, server_link& link, const request_framing& framing)
 {
     auto& work = session.work();
@@ -144,7 +168,7 @@ void send_request(session_state& session, server_link& link, const request_frami
     const bool begins = transaction.is_deferred() && link.node() == main;
     always_assert(!begins || (is_new && work.request.sends_deferred_begin));
     const bool resets = may_reset_inline(session, framing, link);
-    if (is_new) begin_sending(session, link, framing, bytes);
+    if (is_new) begin_request(session, link, framing, bytes, main);
     if (lacks_application_name(session.client, link) && link.ledger.is_idle())
         send_internal_query(session.home(), link, application_name_sql(session.client));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
@@ -156,23 +180,11 @@ void send_request(session_state& session, server_link& link, const request_frami
         queue_counter_baseline(session, link);
     if (framing.type != request_framing::kind::query && is_idle)
         discard_sequences_before_request(session, link);
-    if (is_new) transaction.enter_request(main);
-    work.progress.send_to(link.node());
-    // The request has waited, and was analyzed with older catalog facts than the connection's last
-    // reset assumes. It may leave unnoticed settings, so the next client needs another reset.
-    if (session.client.catalog().has_changed_since(work.request.catalog_revision)) [[unlikely]]
-        link.residue.add(residue::hidden_settings);
+    begin_segment(session, link, framing);
     link.last_request_at = session.now();
-    link.residue.add(residue::client_requests);
-    // Leading SET commands fire no trigger, and their connection may yet be exchanged.
-    if (session.pinning.last_request_at() != clock::time_point::min() ||
-        session.checkout.shares_connections() || !framing.is_whole ||
-        !cannot_see_custom_settings(transaction, work))
-        session.pinning.note_request(link.last_request_at);
     if (resets) queue_reset(session, link);
     if (begins) queue_begin(session, link);
-    if (framing.type != request_framing::kind::query && work.request.is_single_statement)
-        record_portal(transaction, work, link.node());
+
     if (framing.type == request_framing::kind::query) {
         send_query(session, link, framing, bytes);
     } else {
@@ -202,6 +214,50 @@ void send_request(session_state& session, server_link& link, const request_frami
         save_for_retry_in_transaction(session, link, framing, bytes);
     }
     session.client.input.consume(bytes.size());
+}
+
+const queued_request& resume_queued(session_state& session, server_link& link)
+{
+    auto& work = session.work();
+    auto& queued = work.pipeline->advance();
+    const auto framing = queued.framing();
+    const auto bytes = queued.bytes();
+    work.request = std::move(queued.request);
+    // After concurrent DDL, an earlier request may have run new code that changed name resolution.
+    if (session.effects.facts_may_be_stale() && queued.effect == request_effect::write)
+        queued.effects.writes = routing::extent::database;
+    session.client.log_received(bytes);
+
+    begin_request(session, link, framing, bytes, work.pipeline->main_node());
+    begin_segment(session, link, framing);
+    // DISCARD SEQUENCES can be due here only if catalog facts have expired since the request was
+    // sent. Leave it to the next request.
+    if (!work.request.is_plain_read() && must_discard_sequences(session, link, work.request.facts))
+        link.residue.add(residue::foreign_sequences);
+    if (framing.type == request_framing::kind::query) {
+        note_query(session, link, bytes, true);
+        link.ledger.expect(protocol::expected_kind::query);
+        work.progress.sent_query(false);
+    } else {
+        work.progress.await_sync();
+        for (const auto& item : work.request.items)
+            note_message(session, link, item, bytes.subspan(item.offset));
+    }
+    if (session.transaction.status() == 'T')
+        save_for_retry_in_transaction(session, link, framing, bytes);
+    if (work.pipeline->was_canceled()) note_cancel_sent(session, link);
+    return queued;
+}
+
+void note_unanswered(session_state& session, server_link& link)
+{
+    for (const auto& each : session.work().pipeline->queued()) {
+        record_effects(session, link, each.effects);
+        session.client.log_received(each.bytes());
+        if (!each.request.items.empty() && session.client.settings->log_statement)
+            session.client.log_statement(each.request.items.front().statement->text);
+    }
+    if (session.caching.writes) session.caching.writes->begin();
 }
 
 }  // namespace pgtorii::core

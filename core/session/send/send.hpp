@@ -16,13 +16,10 @@ void queue_begin(session_state& session, server_link& link);
 /// Records the portal of a single statement, if it may outlive the request.
 void record_portal(const transaction& transaction, session_work& work, int node);
 
-/// Initializes the state of a new request. Outside a transaction, saves a read for a retry.
-void begin_sending(session_state& session, const server_link& link, const request_framing& framing,
-                   std::span<const std::byte> bytes);
+/// Makes the oldest queued request the current one, and records its effects and expected replies.
+const queued_request& resume_queued(session_state& session, server_link& link);
 
-/// Keeps a request of a transaction block if it may be retried. Its effects must be recorded.
-void save_for_retry_in_transaction(session_state& session, const server_link& link,
-                                   const request_framing& framing,
-                                   std::span<const std::byte> bytes);
+/// Records the possible writes of all queued requests, whose replies will not be read.
+void note_unanswered(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -270,7 +270,7 @@ bool send_next(session_state& session, server_link& link)
     client.input.consume(framed.bytes);
     // The server may commit before the request becomes the current one.
     if (session.cluster().cache && link.node() == pipeline.main_node()) {
-        suspend_results(client, next.effects, pipeline.cache_guard);
+        suspend_results(client, next.effects, pipeline.cache_guard());
         if (next.effect == request_effect::commit && session.caching.writes)
             session.caching.writes->begin();
     }

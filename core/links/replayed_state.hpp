@@ -1,0 +1,67 @@
+#pragma once
+
+#include "core/prepared/prepared_statements.hpp"
+#include "core/settings/custom_names.hpp"
+#include "core/settings/session_settings.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// The state of a session that can be replayed on any server connection.
+struct replayable_state {
+    session_settings settings;
+    core::custom_names custom_names;  ///< The custom settings that it has defined on any server.
+    prepared_statements prepared;
+};
+
+/// A connection's default_transaction_isolation.
+enum class link_isolation : std::uint8_t { unknown, read_committed, repeatable_read, serializable };
+
+/// What one server connection has of a replayable_state, from this session or from earlier ones.
+struct replayed_state {
+    /// The settings are those of `settings`, whichever session has replayed them.
+    static constexpr std::uint64_t unknown_version = ~std::uint64_t{0};
+
+    std::uint64_t settings_version = 0;  ///< The version of the session's settings that it has.
+    session_settings::link_settings_ptr settings;
+    std::size_t transaction_settings = 0;  ///< The number of the transaction's SETs that it has.
+    link_isolation isolation = link_isolation::unknown;
+
+    core::custom_names custom_names;       ///< The server knows these until the connection ends.
+    core::custom_names names_before;       ///< The same before the current request.
+    core::custom_names unconfirmed_names;  ///< The session may have defined these.
+
+    std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
+    std::vector<std::string> names_to_close;  ///< The session may have dropped these.
+
+    bool has_defaults() const
+    {
+        return settings_version == 0 && !settings &&
+               std::ranges::all_of(statements, [](const auto& each) {
+                   return each.second.id == catalog_statement;
+               });
+    }
+    /// Records that DISCARD ALL has run.
+    void return_to_defaults()
+    {
+        if (settings_version != 0) isolation = link_isolation::unknown;
+        settings_version = 0;
+        settings.reset();
+        statements.clear();
+        names_to_close.clear();
+    }
+    /// Forgets what refers to the session that releases the connection.
+    void leave_session()
+    {
+        names_to_close.clear();
+        settings_version = unknown_version;
+        transaction_settings = 0;
+    }
+};
+
+}  // namespace pgtorii::core
