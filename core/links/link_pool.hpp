@@ -79,7 +79,7 @@ struct pool : pool_origin {
     std::shared_ptr<const core::welcome> welcome;
     /// Its sessions ask for numbers from sequences in a later transaction than they take them.
     std::atomic<bool> reserves_for_currval{false};
-    std::atomic<unsigned> sequence_trials{0};  ///< See checkout::note_sequence_advanced().
+    std::atomic<unsigned> sequence_trials{0};  ///< See sequence_values::note_advance().
     /// When the log may report again that custom setting names cost this pool connections.
     std::atomic<clock::time_point> next_names_report{};
     /// The role and defaults of all its links and sessions. The first login sets them for good.

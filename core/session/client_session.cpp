@@ -1,7 +1,6 @@
 #include "core/session/client_session.hpp"
 
 #include "core/session/checkout/release.hpp"
-#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/console_client.hpp"
 #include "core/session/finish/abandoned_pipeline.hpp"
 #include "core/session/replication_client.hpp"
@@ -109,7 +108,7 @@ task<> client_session::leave()
     try {
         session_.take_work();
         if (has_queued(session_.work())) co_await abandon_pipeline(session_);
-        if (session_.client.pool) session_.checkout.forget_sequence_values();
+        if (session_.client.pool) session_.checkout.sequences.forget(session_.checkout.links);
         // After a failed COPY, a connection can owe no reply while its server still waits for the
         // rest of a CopyData message. It would take the next client's request for that.
         if (!session_.client.is_ending && !has_queued(session_.work()) &&
@@ -132,7 +131,7 @@ void client_session::end_service()
     auto& client = session_.client;
     auto& services = session_.home().services;
     session_.idle_time.end();
-    stop_listening(client, session_.checkout);
+    session_.channels.stop();
     client.note_activity(session_activity::leaving);
     if (!client.is_gone) client.flush();
     client.is_served = false;
@@ -165,8 +164,7 @@ void client_session::evict_if_idle(int node, node_wait awaited)
     const auto* const link = session_.checkout.connection_to(node);
     if (limit.count() == 0 || !link || !session_.idle_time.is_counting()) return;
     if (session_.now() - session_.idle_time.since() < limit) return;
-    const auto* const listener = session_.checkout.listener();
-    if (listener && listener->is_pin_brief && !session_.transaction.is_open()) return;
+    if (session_.channels.is_pin_brief() && !session_.transaction.is_open()) return;
     const bool holds_up = awaited == node_wait::connections
                               ? !must_close_connection(session_, *link)
                               : describe().bound_node == node;

@@ -12,7 +12,7 @@
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/failure/refused_statement.hpp"
 #include "core/session/finish/finish.hpp"
-#include "core/session/local/cached_reads.hpp"
+#include "core/session/local/cacheable_read.hpp"
 #include "core/session/local/deferred_begin.hpp"
 #include "core/session/local/extended_commands.hpp"
 #include "core/session/local/local.hpp"
@@ -116,16 +116,7 @@ task<> current_request::answer_locally()
     const auto& route = result_.route;
     if (route.choice.target == routing::target::local)
         return take_outcome(answer_command(session_, framing_));
-    const auto* const cache = session_.cluster().cache;
-    if (!cache) return {};
-    if (session_.causal.is_cluster_wide())
-        return take_outcome(answer_after_snapshot(session_, framing_, route));
-    if (cache->shared) return take_outcome(answer_with_memcached(session_, framing_, route));
-    if (answer_from_cache(session_, framing_, route))
-        result_.take(request_outcome::cache_hit);
-    else if (awaits_replay(session_.caching))
-        return take_outcome(wait_to_record(session_, framing_));
-    return {};
+    return session_.cluster().cache ? session_.cached_reads.answer(framing_, result_) : task<>{};
 }
 
 task<> current_request::answer_commands()
@@ -240,7 +231,7 @@ bool current_request::finish()
     if ((bypasses_primary_ || work.is_timeout_suspended) && !has_queued(work))
         restart_idle_timeout(session_);
     if (!session_.transaction.is_open()) work.postponed.reset();
-    const bool goes_on = finish_request(session_.client, session_.transaction, work, result_);
+    const bool goes_on = finish_request(session_, result_);
     if (long_statement_ && !work.pipeline && !session_.transaction.is_in_request()) [[unlikely]]
         release_long_statement(session_);
     long_statement_.reset();

@@ -5,7 +5,6 @@
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/follow_up.hpp"
 #include "core/session/checkout/release.hpp"
-#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/current_request.hpp"
@@ -152,10 +151,10 @@ task<bool> begin_work(session_state& session, bool& is_over)
             [[unlikely]]
             return each.run(session);
     }
-    if (session.checkout.listener()) [[unlikely]] {
-        is_over = !deliver_notifications(client, session.checkout);
+    if (session.channels.is_listening()) [[unlikely]] {
+        is_over = !session.channels.deliver();
         if (is_over) return {};
-        review_listener_pin(session);
+        session.channels.review_pin();
         if (!client.is_over() && is_state_check_due(session)) return check_state(session);
     }
     // Run the session state check at once if its result was prefetched with the check for catalog

@@ -17,8 +17,8 @@ namespace {
 bool has_lasting_state(const session_state& session, const session_facts& facts)
 {
     const auto& pins = session.pinning;
-    const auto* const listener = session.checkout.listener();
-    if (pins.state_description().empty() || (listener && listener->is_pin_brief)) return false;
+
+    if (pins.state_description().empty() || session.channels.is_pin_brief()) return false;
     if (facts.activity == session_activity::leaving) return false;
     if (session.checkout.shares_connections())
         return facts.activity == session_activity::idle || pins.is_permanent();
@@ -125,7 +125,7 @@ session_facts facts_of(const session_state& session)
             session.now() - session.idle_time.since());
     }
     for (const auto& link : session.checkout.links) facts.links.push_back(link->facts());
-    if (session.checkout.reserves_for_currval())
+    if (session.checkout.sequences.has_reservation())
         session.cluster().idle.list_kept(*session.client.pool, session.client.identity(),
                                          facts.links);
     const bool is_held = session.checkout.paused_since() != clock::time_point{};

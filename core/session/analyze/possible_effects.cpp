@@ -201,7 +201,7 @@ bool lacks_facts(session_state& session, const routing::query_facts_ptr& text)
     // Only a transaction whose reads are proven to be plain can move to another server.
     const bool may_move =
         session.transaction.status() == 'T' && text->first().kind == statement_kind::select &&
-        session.work().reads.has_only_read() && session.cluster().view->nodes.size() > 1;
+        session.work().reads.is_replayable() && session.cluster().view->nodes.size() > 1;
     return (needs_effect_analysis(session.client, session.checkout) || may_move) &&
            benefits_from_catalog(session.cluster(), *text) && !reads_sequences &&
            session.transaction.status() != 'E' && !session.checkout.is_exclusive &&

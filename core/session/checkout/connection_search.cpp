@@ -9,7 +9,6 @@
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/rerouting.hpp"
 #include "core/session/checkout/setup_steps.hpp"
-#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/slot_search.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
@@ -114,7 +113,7 @@ task<bool> find_server(session_state& session, request_route& route,
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
     // Try to unpin the session first. A switchover would wait for its pinned connection, while the
     // session waits for the switchover.
-    if (session.checkout.listener()) review_listener_pin(session);
+    if (session.channels.is_listening()) session.channels.review_pin();
     if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
         session.client.refuse(with_outage(search.last_error, session.cluster().view->outage));
@@ -145,7 +144,7 @@ task<bool> begin_on_next_primary(session_state& session)
         if (!is_lost || session.now() >= until) break;
         (void)co_await is_gone(client, session.checkout, node);
     }
-    client.refuse(rolled_back_error(session.work().reads.lost_node));
+    client.refuse(rolled_back_error(session.work().reads.lost_node()));
     lose_transaction(session);
     co_return false;
 }
@@ -225,7 +224,7 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
         }
         // A transaction of a session with LISTEN is pinned, so it cannot later leave a connection
         // that has other sessions' custom settings.
-        const bool is_final = must_reclaim_channels(session, route.node);
+        const bool is_final = session.channels.must_reclaim(route.node);
         if (!link) {
             const auto outcome = co_await obtain_connection(
                 client, checkout, route.node, search.must_be_unused,
@@ -270,8 +269,8 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
             drop_connection(session, *link);
             continue;
         }
-        if (state == connection_readiness::ready && must_reclaim_channels(session, route.node)) {
-            if (co_await reclaim_channels(session, *link)) continue;
+        if (state == connection_readiness::ready && session.channels.must_reclaim(route.node)) {
+            if (co_await session.channels.reclaim(*link)) continue;
             if (!handle_failed_reclaim(session, route, *link, search.must_be_unused))
                 co_return nullptr;
             continue;
@@ -314,8 +313,8 @@ task<server_link*> move_to_next_primary(session_state& session)
     }
     auto& reads = session.work().reads;
     if (!reads.may_continue_in(session.cluster().view->loss_count)) {
-        auto error = rolled_back_error(reads.lost_node >= 0 ? reads.lost_node
-                                                            : session.work().progress.node());
+        auto error = rolled_back_error(reads.lost_node() >= 0 ? reads.lost_node()
+                                                              : session.work().progress.node());
         error.detail += " It may have read commits that the new primary lacks.";
         session.client.refuse(error);
         lose_transaction(session);

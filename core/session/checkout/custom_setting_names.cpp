@@ -175,7 +175,7 @@ bool has_run_only_settings(const session_state& session, const server_link& link
     const auto& record = session.record;
     return session.transaction.status() != 'I' && session.is_main(link) &&
            link.node() == session.cluster().view->primary && !must_keep_connection(session, link) &&
-           record.settings.is_certain() && !session.transaction.may_have_written() &&
+           record.settings.is_certain() && !session.writes.may_exist() &&
            !uses_earlier_portal(session.work()) && !record.settings.has_savepoint() &&
            !record.tracker.modes().has_snapshot;
 }

@@ -170,7 +170,7 @@ task<bool> move_before_request(session_state& session, request_framing& framing)
     (void)analyze_and_route(session, framing);
     const auto* const end = framing.is_whole ? transaction_end_of_request(session.work()) : nullptr;
     if (end && end->kind == routing::statement_kind::rollback) {
-        lose_transaction(session, session.work().reads.lost_node);
+        lose_transaction(session, session.work().reads.lost_node());
         co_return true;
     }
     if (co_await move_transaction(session)) co_return true;

@@ -1,6 +1,5 @@
 #include "core/session/checkout/release.hpp"
 
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -246,7 +245,7 @@ task<> reset_and_release_connections(session_state& session)
             if (link.cancels_under_way == 0) checkout.cancel(link);
             co_await checkout.wait_for_cancels(link);
         }
-        if (!link.ledger.is_idle()) track_unfinished_writes(session, link);
+        if (!link.ledger.is_idle()) session.writes.abandon(link);
         timeout.stop();
         const bool is_wanted =
             client.settings->connection_cache && !is_template_database(client.database());

@@ -35,7 +35,7 @@ task<> detect_lost_primary(session_state& session, const request_route& route)
     // Any error other than a shutdown, such as a timeout, must fail the transaction.
     const auto* const server_error = session.work().internal.last_error();
     if (server_error && !server_error->sqlstate.starts_with("57P0"))
-        session.work().reads.note_effect();
+        session.work().reads.forbid_replay();
     drop_at_checkout(session, *link);
 }
 

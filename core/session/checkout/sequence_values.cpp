@@ -14,16 +14,6 @@ namespace pgtorii::core {
 
 namespace {
 
-/// How a query may use sequences.
-struct sequence_use {
-    bool advances = false;
-    bool reads_values = false;  ///< The query may call currval() or lastval().
-    /// A SELECT whose functions are known to advance sequences, and not to read their values.
-    bool is_clean_call = false;
-    bool is_unlikely = false;  ///< A read that merely cannot be proven not to call nextval().
-    bool is_likely = false;    ///< The text or the catalog shows that a sequence is advanced.
-};
-
 sequence_use sequence_use_of(session_state& session, const routing::query_facts_ptr& sent)
 {
     using routing::statement_effects;
@@ -53,24 +43,6 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
     return use;
 }
 
-/// Returns true if the session is not expected to read the sequence values that a function call
-/// obtains. They may then stay among those of other sessions, and are discarded with them before
-/// any currval(). This applies only to sessions that keep alternating with others on a connection,
-/// and so often lose their values anyway.
-bool are_values_unwanted(session_state& session, const server_link& link)
-{
-    constexpr std::chrono::milliseconds recently{100};
-    const auto& pool = *session.client.pool;
-    const auto& work = session.work();
-    const bool is_alone = session.transaction.status() == 'I' && work.request.has_end &&
-                          (work.request.items.empty() || !work.request.is_pipeline);
-    if (!is_alone || !link.residue.has(residue::foreign_sequences) || pool.reserves_for_currval ||
-        session.pinning.is_pinned())
-        return false;
-    return session.now() - link.previous_holder_left < recently &&
-           session.checkout.count_discard_for_call();
-}
-
 }  // namespace
 
 bool must_discard_sequences(session_state& session, server_link& link,
@@ -85,24 +57,18 @@ bool must_discard_sequences(session_state& session, server_link& link,
         (routing::begins_or_ends(first) || first.kind == routing::statement_kind::set))
         return false;
     const auto use = sequence_use_of(session, sent);
-    if (use.reads_values &&
-        (link.residue.has(residue::own_sequences) ? link.residue.has(residue::foreign_sequences)
-                                                  : checkout.has_released_sequences()) &&
-        !session.client.pool->reserves_for_currval)
-        checkout.note_late_currval();
-    if (use.reads_values) checkout.note_sequence_read();
-    if (use.is_likely) checkout.note_sequence_advanced();
-    if (use.advances) {
-        link.residue.add(residue::own_sequences);
-        if (session.client.settings->pin_sequence_numbers && !use.is_unlikely)
-            pin(session, "numbers from sequences");
-    }
-    if (use.is_clean_call && are_values_unwanted(session, link)) return false;
+    if (use.advances && session.client.settings->pin_sequence_numbers && !use.is_unlikely)
+        pin(session, "numbers from sequences");
+    const auto& request = session.work().request;
+    const bool is_alone = session.transaction.status() == 'I' && request.has_end &&
+                          (request.items.empty() || !request.is_pipeline) &&
+                          !session.pinning.is_pinned();
+    if (!checkout.sequences.note_use(link, use, is_alone)) return false;
     // DISCARD takes a snapshot, and would make `SET TRANSACTION ...; INSERT ...` fail.
     if (link.status == 'T' && !use.reads_values &&
         first.begin_isolation != routing::isolation::unspecified)
         return false;
-    return (use.advances || use.reads_values) && link.residue.remove(residue::foreign_sequences);
+    return link.residue.remove(residue::foreign_sequences);
 }
 
 void discard_sequences_before_request(session_state& session, server_link& link)

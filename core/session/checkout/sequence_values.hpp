@@ -4,8 +4,7 @@
 
 namespace pgtorii::core {
 
-// Protects the values of currval() and lastval(), which cannot be replayed. A shared connection
-// keeps them for the session that last advanced a sequence there.
+// Discards other sessions' values of currval() and lastval(); see sequence_values.
 
 /// Returns true if other sessions' sequence values must be discarded before this query runs. The
 /// query might read them, or mix its own with them.

@@ -4,7 +4,6 @@
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/earlier_snapshot.hpp"
 #include "core/session/checkout/outdated_plans.hpp"
-#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/statement_replay.hpp"
@@ -161,7 +160,7 @@ std::vector<std::string> visible_statements(session_state& session, server_link&
         return due_if(must_take_snapshot(session) && link.node() == checkout.main_node());
     case setup_step::standby_part:
         return due_if(link.node() != checkout.main_node() && !is_standby_ready(session, link));
-    case setup_step::channels: return due_if(must_reclaim_channels(session, link.node()));
+    case setup_step::channels: return due_if(session.channels.must_reclaim(link.node()));
     case setup_step::prepared_statements:
         return due_if(!work.needed_statements.empty() && lacks_statements(record, work, link));
     case setup_step::count: break;

@@ -1,10 +1,10 @@
-#include "core/session/checkout/shared_channels.hpp"
+#include "core/session/parts/shared_channels.hpp"
 
 #include "core/notify/notification_hub.hpp"
-#include "core/session/cache/notified_writes.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
+#include "core/session/writes/notified_writes.hpp"
 #include "routing/effects/statement_effects.hpp"
 
 #include <fmt/format.h>
@@ -67,12 +67,6 @@ void terminate_listener(client& client, bool has_overflowed)
     client.end_session(error);
 }
 
-void replace_subscription(const client& client, listener_state& listener, subscription_ptr next)
-{
-    if (auto old = std::exchange(listener.subscribed, std::move(next)))
-        client.cluster().notifications->unsubscribe(std::move(old));
-}
-
 /// Waits until the subscription has left the status `from`, or has received its marker.
 task<wait_result> wait_for_subscription(client& client, const subscription& awaited,
                                         subscription::status from)
@@ -95,58 +89,71 @@ task<std::vector<std::string>> read_shareable_channels(session_state& session, s
     co_return channels;
 }
 
+}  // namespace
+
+shared_channels::state::state(runtime::event_set& events) : delay(events, event_notification) {}
+
+void shared_channels::replace_subscription(subscription_ptr next)
+{
+    if (auto old = std::exchange(state_->subscribed, std::move(next)))
+        session_.cluster().notifications->unsubscribe(std::move(old));
+}
+
+bool shared_channels::take_notification(std::string_view body)
+{
+    if (!state_ || !state_->transfer) return false;
+    state_->transfer->add(body);
+    return true;
+}
+
 /// Runs `sql` and sends a marker, a NOTIFY that fixes the point of the handover, in one
 /// transaction. Returns false unless the marker has come back on `link`; otherwise it also waits
 /// for the marker on the listening connection.
-task<bool> send_marker(session_state& session, listener_state& listener, server_link& link,
-                       std::string sql)
+task<bool> shared_channels::send_marker(server_link& link, std::string sql)
 {
-    listener.transfer = std::make_unique<channel_transfer>(listener.subscribed->expect_marker());
-    sql += listener.transfer->marker_statements();
-    if (!co_await run_internal(session, link, sql) || !listener.transfer->has_marker())
+    state_->transfer = std::make_unique<channel_transfer>(state_->subscribed->expect_marker());
+    sql += state_->transfer->marker_statements();
+    if (!co_await run_internal(session_, link, sql) || !state_->transfer->has_marker())
         co_return false;
-    co_await wait_for_subscription(session.client, *listener.subscribed,
+    co_await wait_for_subscription(session_.client, *state_->subscribed,
                                    subscription::status::active);
     co_return true;
 }
 
 /// Moves LISTEN to the shared connection. The client gets the notifications of `link` up to a
 /// marker NOTIFY, and the subscription's after it.
-task<bool> switch_to_subscription(session_state& session, listener_state& listener,
-                                  server_link& link)
+task<bool> shared_channels::switch_to_subscription(server_link& link)
 {
-    auto& client = session.client;
-    const bool is_marked = co_await send_marker(session, listener, link, {});
-    const bool is_shared = is_marked && listener.subscribed->take_to_marker();
+    auto& client = session_.client;
+    const bool is_marked = co_await send_marker(link, {});
+    const bool is_shared = is_marked && state_->subscribed->take_to_marker();
     const auto sql = is_shared ? "UNLISTEN *" : channel_statement("UNLISTEN", marker_channel());
-    const auto is_clean = co_await run_internal(session, link, sql);
-    const auto received = std::move(listener.transfer);
+    const auto is_clean = co_await run_internal(session_, link, sql);
+    const auto received = std::move(state_->transfer);
     send_notifications(client, received->before_marker());
     if (!is_shared) send_notifications(client, received->after_marker());
     if (received->has_gap() || (!is_shared && !is_clean))
         terminate_listener(client, received->has_gap());
-    if (!is_clean) drop_connection(session, link);
+    if (!is_clean) drop_connection(session_, link);
     co_return is_shared;
 }
 
-}  // namespace
-
-task<bool> share_channels(session_state& session, server_link& link)
+task<bool> shared_channels::share(server_link& link)
 {
-    auto& client = session.client;
-    auto* const hub = session.cluster().notifications;
+    auto& client = session_.client;
+    auto* const hub = session_.cluster().notifications;
     if (!hub || link.residue.has(residue::login_trigger)) co_return false;
-    auto& listener = session.checkout.become_listener();
-    if (listener.is_shared) {
+    if (!state_) state_ = std::make_unique<state>(client.events);
+    if (state_->is_shared) {
         // A supposed plain read has run LISTEN. Notifications from two connections could not be
         // ordered.
         terminate_listener(client, false);
         co_return false;
     }
-    listener.is_check_pending = listener.delay.is_armed();
-    if (listener.is_check_pending) co_return false;
-    listener.is_pin_brief = true;
-    auto channels = co_await read_shareable_channels(session, link);
+    state_->is_check_pending = state_->delay.is_armed();
+    if (state_->is_check_pending) co_return false;
+    state_->is_pin_brief = true;
+    auto channels = co_await read_shareable_channels(session_, link);
     const bool is_shareable = !channels.empty();
     if (is_shareable) {
         const auto created = std::make_shared<subscription>(
@@ -154,31 +161,33 @@ task<bool> share_channels(session_state& session, server_link& link)
                 home->loop.post([home, id] { home->wake(id, event_notification); });
             });
         hub->subscribe(created, link.node());
-        replace_subscription(client, listener, created);
+        replace_subscription(created);
         co_await wait_for_subscription(client, *created, subscription::status::pending);
         if (created->state() == subscription::status::active)
-            listener.is_shared = co_await switch_to_subscription(session, listener, link);
+            state_->is_shared = co_await switch_to_subscription(link);
     }
-    listener.is_pin_brief = false;
-    if (listener.is_shared) co_return true;
-    replace_subscription(client, listener, nullptr);
-    listener.is_check_pending = is_shareable;
-    client.home.loop.arm(listener.delay, sharing_retry_time);
+    state_->is_pin_brief = false;
+    if (state_->is_shared) co_return true;
+    replace_subscription(nullptr);
+    state_->is_check_pending = is_shareable;
+    client.home.loop.arm(state_->delay, sharing_retry_time);
     co_return false;
 }
 
-bool may_use_channels(session_state& session)
+/// Returns true unless the current request is known to have nothing to do with notifications.
+bool shared_channels::is_needed_on(int node) const
 {
-    const auto is_unrelated = [&session](const routing::query_facts_ptr& facts) {
+    if (node != session_.checkout.main_node()) return false;
+    const auto is_unrelated = [this](const routing::query_facts_ptr& facts) {
         if (!facts || facts->is_multi()) return false;
         const auto kind = facts->first().kind;
         if (kind == routing::statement_kind::empty || kind == routing::statement_kind::show)
             return true;
         return facts->is_plain_read &&
                (!routing::needs_catalog(*facts) ||
-                routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
+                routing::is_plain_read(*facts, catalog_of(session_, facts, nullptr)));
     };
-    const auto& work = session.work();
+    const auto& work = session_.work();
     if (!work.request.has_end) return true;
     if (work.request.items.empty()) return !is_unrelated(work.request.facts);
     return !std::ranges::all_of(work.request.items, [&](const request_message& item) {
@@ -189,12 +198,12 @@ bool may_use_channels(session_state& session)
 
 /// The client gets the subscription's notifications up to a marker NOTIFY, and those of `link`
 /// after it.
-task<bool> reclaim_channels(session_state& session, server_link& link)
+task<bool> shared_channels::reclaim(server_link& link)
 {
-    auto& client = session.client;
-    auto& pins = session.pinning;
-    auto& listener = *session.checkout.listener();
-    auto& subscribed = *listener.subscribed;
+    auto& client = session_.client;
+    auto& pins = session_.pinning;
+
+    auto& subscribed = *state_->subscribed;
     // The pin comes before the first wait, so that a switchover waits for the move.
     const bool was_pinned = pins.is_pinned();
     const bool had_state = pins.has_state();
@@ -204,10 +213,10 @@ task<bool> reclaim_channels(session_state& session, server_link& link)
 
     std::string sql;
     for (const auto& each : subscribed.channels) sql += channel_statement("LISTEN", each);
-    bool is_moved = co_await send_marker(session, listener, link, std::move(sql));
+    bool is_moved = co_await send_marker(link, std::move(sql));
     const auto last = channel_statement("UNLISTEN", marker_channel());
-    if (is_moved && !co_await run_internal(session, link, last)) is_moved = false;
-    const auto received = std::move(listener.transfer);
+    if (is_moved && !co_await run_internal(session_, link, last)) is_moved = false;
+    const auto received = std::move(state_->transfer);
     const auto queued =
         is_moved && !received->has_gap() ? subscribed.take_to_marker() : std::nullopt;
     if (!queued) {
@@ -222,53 +231,52 @@ task<bool> reclaim_channels(session_state& session, server_link& link)
     subscribed.pause();
     send_notifications(client, *queued);
     send_notifications(client, received->after_marker());
-    listener.is_shared = false;
-    listener.is_check_pending = listener.is_pin_brief = true;
-    client.home.loop.arm(listener.delay, reclaimed_time);
+    state_->is_shared = false;
+    state_->is_check_pending = state_->is_pin_brief = true;
+    client.home.loop.arm(state_->delay, reclaimed_time);
     if (!was_pinned) pins.clear_check_request();
     co_return true;
 }
 
-void review_listener_pin(session_state& session)
+void shared_channels::review_pin()
 {
-    auto& listener = *session.checkout.listener();
-    auto& pins = session.pinning;
-    const auto& cluster = session.cluster();
-    if (listener.is_shared || session.transaction.is_open()) return;
-    if (!pins.is_pinned()) return stop_listening(session.client, session.checkout);
+
+    auto& pins = session_.pinning;
+    const auto& cluster = session_.cluster();
+    if (state_->is_shared || session_.transaction.is_open()) return;
+    if (!pins.is_pinned()) return stop();
     const bool is_wanted =
-        session.checkout.has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
-    if (listener.is_pin_brief && is_wanted) listener.delay.disarm();
-    if (listener.delay.is_armed()) return;
-    if (std::exchange(listener.is_check_pending, false)) pins.request_check();
-    if (!pins.is_check_due()) listener.is_pin_brief = false;
+        session_.checkout.has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
+    if (state_->is_pin_brief && is_wanted) state_->delay.disarm();
+    if (state_->delay.is_armed()) return;
+    if (std::exchange(state_->is_check_pending, false)) pins.request_check();
+    if (!pins.is_check_due()) state_->is_pin_brief = false;
 }
 
-bool deliver_notifications(client& client, checkout& checkout)
+bool shared_channels::deliver()
 {
     using enum subscription::status;
-    const auto& listener = *checkout.listener();
-    if (!listener.is_shared || client.is_over() || checkout.has_partial_reply()) return true;
-    const auto state = listener.subscribed->state();
-    if (state != overflowed) {
+    auto& client = session_.client;
+    if (!state_->is_shared || client.is_over() || session_.checkout.has_partial_reply())
+        return true;
+    const auto status = state_->subscribed->state();
+    if (status != overflowed) {
         client.flush();
         if (!client.output.is_empty()) return true;
-        const auto batch = listener.subscribed->take(delivery_bytes);
+        const auto batch = state_->subscribed->take(delivery_bytes);
         send_notifications(client, batch);
         // The queue wakes the session only when it was empty, so schedule the next batch here.
         if (!batch.empty()) client.events.yield(event_notification);
-        if (!batch.empty() || state == active) return true;
+        if (!batch.empty() || status == active) return true;
     }
-    terminate_listener(client, state == overflowed);
+    terminate_listener(client, status == overflowed);
     return false;
 }
 
-void stop_listening(const client& client, checkout& checkout)
+void shared_channels::stop()
 {
-    auto* const listener = checkout.listener();
-    if (!listener) return;
-    replace_subscription(client, *listener, nullptr);
-    checkout.forget_listener();
+    if (state_) replace_subscription(nullptr);
+    state_.reset();
 }
 
 }  // namespace pgtorii::core

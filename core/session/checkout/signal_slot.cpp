@@ -40,7 +40,7 @@ bool take_slot_for_signal(session_state& session, const request_framing& framing
 {
     auto& checkout = session.checkout;
     if (!session.ids().has_lookups() || checkout.has_slot() || session.transaction.is_open() ||
-        checkout.listener() || session.pinning.is_pinned() ||
+        session.channels.is_listening() || session.pinning.is_pinned() ||
         !is_signal_request(session.client, session.work(), framing))
         return false;
     if (!checkout.try_primary_slot()) checkout.take_extra_slot();

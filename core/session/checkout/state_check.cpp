@@ -4,7 +4,6 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/setup_steps.hpp"
-#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_check.hpp"
 #include "core/session/parts/connections.hpp"
@@ -473,7 +472,7 @@ task<> check_session_state(session_state& session)
         co_await discover_custom_settings(session, *checkout.links[i]);
     if (with_channels) {
         session.pinning.note_state("LISTEN", with_channels->node());
-        if (!co_await share_channels(session, *with_channels)) co_return;
+        if (!co_await session.channels.share(*with_channels)) co_return;
     }
     for (const auto& each : checkout.links) each->residue.remove(residue::pinning_state);
     session.pinning.unpin();

@@ -127,7 +127,7 @@ task<bool> complete_request(session_state& session, server_link& link,
     link.input = {};
     link.ledger = std::move(pending_replies);
     session.transaction.set_node(link.node());
-    session.transaction.note_write();
+    session.writes.note_resolved_commit();
     while (link.ledger.size() > 0) {
         protocol::message_buffer reply;
         if (link.ledger.size() == 1) reply.raw(parameters.take());

@@ -1,6 +1,5 @@
 #include "core/session/failure/connection_loss.hpp"
 
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/failure/commit_resolution.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -34,7 +33,8 @@ void forget_transaction(session_state& session)
             roll_back_on_standby(session.home(), *each);
     }
     session.transaction.forget();
-    end_writes(session);
+    session.writes.forget();
+    session.writes.release_cache();
     if (!session.pinning.is_permanent()) session.pinning.unpin();
 }
 
@@ -243,7 +243,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
         classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     if (is_conflict) remember_interrupted_fetch(client, session.record, work);
     const auto lost_at = session.now();
-    track_unfinished_writes(session, link);
+    session.writes.abandon(link);
     bool is_terminated_by_admin = false;
     if (!server_error) {
         session.cluster().request_health_check(node);
@@ -268,7 +268,10 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
         situation.may_be_committed |=
             ends ? work.pipeline->has_writes() : is_open && work.pipeline->commits_block();
     // The last statement may have committed, and the session's later reads must see it.
-    if (is_main && transaction.take_write()) session.causal.publish(work.written);
+    if (is_main && session.writes.may_exist()) {
+        session.writes.publish();
+        session.writes.forget();
+    }
     const auto state_lost = state_lost_error(session.checkout, session.pinning, node);
     if (!ends && is_answered_already(session, link)) {
         // The loss of a transaction block is reported at the next statement. Work outside a block

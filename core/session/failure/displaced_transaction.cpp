@@ -10,7 +10,7 @@ bool may_move_transaction(const session_state& session)
 {
     const auto& work = session.work();
     const auto& tracker = session.record.tracker;
-    if (!work.reads.has_only_read() || tracker.status() != 'T') return false;
+    if (!work.reads.is_replayable() || tracker.status() != 'T') return false;
     const auto level = tracker.traits().transaction_isolation;
     // The defaults of the role and the database are checked on the next primary, but this server's
     // own default must be checked here.
@@ -28,7 +28,7 @@ bool may_move_transaction(const session_state& session)
 void drop_at_checkout(session_state& session, server_link& link)
 {
     if (session.transaction.status() != 'I' && !may_move_transaction(session))
-        session.work().reads.note_effect();
+        session.work().reads.forbid_replay();
     drop_connection(session, link);
 }
 
@@ -40,8 +40,9 @@ void displace_transaction(session_state& session, int node)
         roll_back_on_standby(session.home(), *each);
         session.work().portals.lose({.node = each->node()});
     }
-    session.work().reads.lost_node = node;
+    session.work().reads.note_loss(node);
     session.transaction.displace();
+    session.writes.forget();
 }
 
 }  // namespace pgtorii::core

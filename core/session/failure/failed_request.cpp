@@ -1,7 +1,6 @@
 #include "core/session/failure/failed_request.hpp"
 
 #include "core/session/analyze/request_outline.hpp"
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/failure/refusal.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -162,7 +161,7 @@ request_outcome refuse_request(session_state& session, const request_framing& fr
     bool is_over = is_session_over(session);
     if (!is_over && session.transaction.status() == 'I') {
         // The request's writes may already be announced in memcached.
-        end_writes(session);
+        session.writes.release_cache();
         is_over = !answer_refusal(session, framing, client.unread());
     } else {
         client.send_refusal();

@@ -164,6 +164,7 @@ bool answer_refusal(session_state& session, const request_framing& framing,
         if (!is_acknowledged) client.send_refusal();
         session.record.tracker.begin_failed(*block);
         session.transaction.begin_failed(!is_acknowledged);
+        session.writes.forget();
         return true;
     }
     // Without a refusal, the client has received an error that a server would have raised too.

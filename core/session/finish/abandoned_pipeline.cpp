@@ -1,6 +1,5 @@
 #include "core/session/finish/abandoned_pipeline.hpp"
 
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/send/send.hpp"
@@ -24,7 +23,7 @@ runtime::task<> abort_queued(session_state& session, server_link& link)
     auto& client = session.client;
     const bool cancels = client.is_stopped || !has_unanswered_writes(session, link);
     note_unanswered(session, link);
-    track_unfinished_writes(session, link);
+    session.writes.abandon(link);
     link.residue.add(residue::broken);
     constexpr linger reset{.l_onoff = 1, .l_linger = 0};
     (void)::setsockopt(link.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);

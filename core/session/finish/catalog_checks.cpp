@@ -1,7 +1,6 @@
 #include "core/session/finish/catalog_checks.hpp"
 
 #include "core/session/analyze/possible_effects.hpp"
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/forwarding.hpp"
@@ -97,8 +96,8 @@ task<> check_catalog(session_state& session, server_link* link)
         tables.reset();
         tables.add(check->temporary_names, temporary_tables::kind::unknown);
     }
-    if (has_changed) co_await note_catalog_written(session);
-    end_writes(session);
+    if (has_changed) co_await session.writes.announce_ddl();
+    session.writes.release_cache();
     send_ready(session);
 }
 

@@ -6,7 +6,7 @@
 #include "core/session/finish/catalog_checks.hpp"
 #include "core/session/finish/commit_barrier.hpp"
 #include "core/session/finish/signal_wait.hpp"
-#include "core/session/local/cached_reads.hpp"
+#include "core/session/local/cacheable_read.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
@@ -144,7 +144,7 @@ request_outcome close_request(session_state& session, server_link* link)
 {
     if (!end_current_request(session)) return request_outcome::session_ended;
     if (!link) return request_outcome::answered;
-    if (session.caching.recorded) store_recorded_result(session, *link);
+    if (session.cached_reads.is_recording()) session.cached_reads.store(*link);
     if (!session.checkout.shares_connections() || session.transaction.status() != 'I' ||
         session.pinning.is_pinned())
         link->last_statement = session.work().running_statement();
@@ -153,10 +153,12 @@ request_outcome close_request(session_state& session, server_link* link)
     return request_outcome::answered;
 }
 
-bool finish_request(client& client, const transaction& transaction, session_work& work,
-                    request_result& result)
+bool finish_request(session_state& session, request_result& result)
 {
     using enum request_outcome;
+    auto& client = session.client;
+    auto& work = session.work();
+    const auto& transaction = session.transaction;
     always_assert(!result.is_pending());
     const auto now = client.home.loop.now();
     if (result.outcome == answered) {
@@ -167,7 +169,7 @@ bool finish_request(client& client, const transaction& transaction, session_work
         count_query(client, transaction, work, now, result.was_in_transaction);
     }
     if (transaction.status() == 'I') {
-        work.written.clear();
+        session.writes.clear_tables();
         work.standby.clear();
         work.altering.finish(true);
         // Close the portals of commands such as SHOW POOL_NODES, even if no server has answered the

@@ -24,7 +24,6 @@ request_outcome close_request(session_state& session, server_link* link);
 
 /// Every request ends here, once. Counts it if it was answered, and logs it. Returns false if the
 /// session is over.
-bool finish_request(client& client, const transaction& transaction, session_work& work,
-                    request_result& result);
+bool finish_request(session_state& session, request_result& result);
 
 }  // namespace pgtorii::core

@@ -209,7 +209,7 @@ cache_refusal check_session_cacheable(session_state& session, const cacheable_re
         if (!session.client.settings->load_balance_read_write_transactions &&
             transaction.status() != 'I' && !record.tracker.is_read_only())
             return cache_refusal::in_transaction;
-        const bool is_free = transaction.status() != 'E' && !transaction.may_have_written() &&
+        const bool is_free = transaction.status() != 'E' && !session.writes.may_exist() &&
                              !record.tracker.traits().transaction_written;
         if (!is_free || may_conflict(session) || !is_read_committed(record, session.checkout))
             return cache_refusal::in_transaction;

@@ -44,4 +44,16 @@ bool build_cached_reply(session_state& session, const cacheable_read& read,
 void send_cached_reply(session_state& session, const request_framing& framing,
                        const cacheable_read& read);
 
+/// Returns why a query's result does or does not come from the cache, for EXPLAIN (ROUTE).
+std::string explain_caching(session_state& session, const routing::query_facts_ptr& facts,
+                            std::string_view sql);
+
+/// Why a read cannot be cached. If it can, `why` is `none` and `catalog` is not null.
+struct cacheability {
+    routing::cache_refusal why = routing::cache_refusal::none;
+    const routing::catalog_facts* catalog = nullptr;
+};
+
+cacheability check_read_cacheable(session_state& session, const cacheable_read& read);
+
 }  // namespace pgtorii::core

@@ -1,10 +1,12 @@
-#include "core/session/local/cached_reads.hpp"
+#include "core/session/parts/cached_reads.hpp"
 
 #include "core/cache/cache_key.hpp"
 #include "core/cache/query_cache.hpp"
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
 #include "core/session/analyze/possible_effects.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/local/cacheable_read.hpp"
 
 #include <algorithm>
 #include <optional>
@@ -72,40 +74,6 @@ bool may_wait_for(const client& client, int node)
 // replaced function until its next transaction. The result of a Bind in an open transaction is
 // therefore cached only if the server had all DDL before that transaction began.
 
-void note_catalog_versions(session_state& session)
-{
-    auto& work = session.work();
-    auto& cluster = session.cluster();
-    const auto all = cluster.cache->tables.of({}, {});
-    work.versions_at_begin = {session.client.catalog().altered_at(), all->now()};
-    const int node = work.request.read_node;
-    auto& replayed = cluster.cache->replayed_ticket(session.home().loop.index(), node);
-    const auto ticket = all->ticket();
-    const bool stays_open =
-        only_describes(work.request.items) ||
-        (work.request.facts && work.request.facts->first().kind == routing::statement_kind::begin);
-    if (stays_open && replayed < ticket && node != cluster.view->primary) {
-        if (cluster.has_replayed(node, ticket)) {
-            replayed = ticket;
-        } else if (may_wait_for(session.client, node)) {
-            // A recording without a cache key stores nothing; it only makes the request wait for
-            // the standby.
-            session.caching.recorded = std::make_unique<recording>("", node, cached_result{}, 0);
-            session.caching.recorded->awaited_ticket = ticket;
-        }
-    }
-    work.replayed_at_begin = {node, replayed};
-}
-
-bool had_all_ddl_at_begin(const client& client, const session_work& work, int node)
-{
-    const auto all = client.cluster().cache->tables.of({}, {});
-    if (work.versions_at_begin != std::pair{client.catalog().altered_at(), all->now()})
-        return false;
-    const auto [standby, replayed] = work.replayed_at_begin;
-    return node == client.cluster().view->primary || (node == standby && replayed >= all->ticket());
-}
-
 /// Returns true if a result whose tables this process has not written suits a causal read.
 bool is_recent_enough(const causal_reads& causal, const cached_result& cached)
 {
@@ -154,17 +122,77 @@ bool executes_select(const request_message& item)
     return item.type == 'E' && item.is(routing::statement_kind::select);
 }
 
+/// With causal_reads = cluster, waits up to causal_reads_timeout for a sample of the primary's
+/// snapshot. Without one, a cacheable read bypasses the cache.
+runtime::task<> wait_for_snapshot(session_state& session, const request_framing& framing)
+{
+    if (session.causal.sample().snapshot != 0) co_return;
+    const auto read = cacheable_read_of(session.client, session.work(), framing);
+    if (read && check_session_cacheable(session, *read) == cache_refusal::none &&
+        check_read_cacheable(session, *read).why == cache_refusal::none)
+        co_await wait_for_primary_sample(session.client, session.causal.ticket());
+}
+
+/// Refuses a request that was canceled during a wait.
+request_outcome end_cache_wait(session_state& session, const request_framing& framing)
+{
+    if (!session.client.wants_cancel || session.transaction.status() != 'I')
+        return unless_session_ended(session, request_outcome::pending);
+    session.client.refuse({});
+    return refuse_request(session, framing);
+}
+
 }  // namespace
 
-std::optional<cacheable_read> begin_lookup(session_state& session, const request_framing& framing)
+void cached_reads::note_basis()
 {
-    auto& work = session.work();
-    session.caching.recorded = nullptr;
-    auto read = cacheable_read_of(session.client, work, framing);
+    auto& work = session_.work();
+    auto& cluster = session_.cluster();
+    const auto all = cluster.cache->tables.of({}, {});
+    if (!basis_) basis_ = std::make_unique<basis>();
+    basis_->versions = {session_.client.catalog().altered_at(), all->now()};
+    const int node = work.request.read_node;
+    auto& replayed = cluster.cache->replayed_ticket(session_.home().loop.index(), node);
+    const auto ticket = all->ticket();
+    const bool stays_open =
+        only_describes(work.request.items) ||
+        (work.request.facts && work.request.facts->first().kind == routing::statement_kind::begin);
+    if (stays_open && replayed < ticket && node != cluster.view->primary) {
+        if (cluster.has_replayed(node, ticket)) {
+            replayed = ticket;
+        } else if (may_wait_for(session_.client, node)) {
+            // A recording without a cache key stores nothing; it only makes the request wait for
+            // the standby.
+            recorded_ = std::make_unique<recording>("", node, cached_result{}, 0);
+            recorded_->awaited_ticket = ticket;
+        }
+    }
+    basis_->standby = node;
+    basis_->replayed = replayed;
+}
+
+bool cached_reads::had_all_ddl_at_begin(int node) const
+{
+    const auto& cluster = session_.cluster();
+    const auto all = cluster.cache->tables.of({}, {});
+    if (!basis_ ||
+        basis_->versions != std::pair{session_.client.catalog().altered_at(), all->now()})
+        return false;
+    return node == cluster.view->primary ||
+           (node == basis_->standby && basis_->replayed >= all->ticket());
+}
+
+/// Begins the cache's work on a request or segment. Returns nullopt unless it is a single SELECT
+/// that fetches all its rows.
+std::optional<cacheable_read> cached_reads::begin_lookup(const request_framing& framing)
+{
+    auto& work = session_.work();
+    recorded_ = nullptr;
+    auto read = cacheable_read_of(session_.client, work, framing);
     if (read) return read;
-    if (!session.transaction.is_open()) note_catalog_versions(session);
+    if (!session_.transaction.is_open()) note_basis();
     if (work.request.has_message(executes_select))
-        session.cluster().cache->count_miss(session.home().loop.index(), cache_refusal::partial);
+        session_.cluster().cache->count_miss(session_.home().loop.index(), cache_refusal::partial);
     return std::nullopt;
 }
 
@@ -183,65 +211,53 @@ cacheability check_read_cacheable(session_state& session, const cacheable_read& 
     return {refusal, catalog};
 }
 
-cache_refusal begin_recording(session_state& session, const cacheable_read& read,
-                              expected_result key_and_node, const routing::catalog_facts& catalog)
+/// Starts to record a result, or returns the reason why it could be older than its tables.
+cache_refusal cached_reads::begin_recording(const cacheable_read& read, std::string key, int node,
+                                            const routing::catalog_facts& catalog)
 {
-    const auto& client = session.client;
-    auto& caching = session.caching;
+    const auto& client = session_.client;
+
     const auto& settings = *client.settings;
-    if (session.transaction.is_open() && !read.is_parsed_now &&
-        (session.causal.is_cluster_wide() ||
-         !had_all_ddl_at_begin(client, session.work(), key_and_node.node)))
+    if (session_.transaction.is_open() && !read.is_parsed_now &&
+        (session_.causal.is_cluster_wide() || !had_all_ddl_at_begin(node)))
         return cache_refusal::in_transaction;
-    if (key_and_node.key.empty()) return cache_refusal::catalog_unknown;
+    if (key.empty()) return cache_refusal::catalog_unknown;
     std::optional<std::uint64_t> awaited;
     cached_result result;
-    if (session.causal.is_cluster_wide()) {
-        const auto sample = session.causal.sample();
-        if (sample.snapshot == 0 ||
-            !client.cluster().has_replayed(key_and_node.node, sample.first_ticket))
+    if (session_.causal.is_cluster_wide()) {
+        const auto sample = session_.causal.sample();
+        if (sample.snapshot == 0 || !client.cluster().has_replayed(node, sample.first_ticket))
             return cache_refusal::not_replayed;
         result.snapshot = sample.snapshot;
     }
-    result.ticket = ticket_of_result(session, key_and_node.node);
+    result.ticket = ticket_of_result(session_, node);
     result.made_at = client.home.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
         auto current_versions = read_table_versions(client, catalog);
         if (!current_versions) return cache_refusal::being_written;
         const auto last = last_write_of(*current_versions);
-        if (!client.cluster().has_replayed(key_and_node.node, last)) {
-            if (!may_wait_for(client, key_and_node.node)) return cache_refusal::not_replayed;
+        if (!client.cluster().has_replayed(node, last)) {
+            if (!may_wait_for(client, node)) return cache_refusal::not_replayed;
             awaited = last;
         }
         result.dependencies = std::move(*current_versions);
     }
-    caching.recorded = std::make_unique<recording>(
-        std::move(key_and_node.key), key_and_node.node, std::move(result),
-        static_cast<std::size_t>(settings.memqcache_maxcache) + other_reply_bytes);
-    caching.recorded->awaited_ticket = awaited;
+    recorded_ = std::make_unique<recording>(std::move(key), node, std::move(result),
+                                            static_cast<std::size_t>(settings.memqcache_maxcache) +
+                                                other_reply_bytes);
+    recorded_->awaited_ticket = awaited;
     return cache_refusal::none;
 }
 
-runtime::task<> wait_for_snapshot(session_state& session, const request_framing& framing)
+/// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
+/// tables of the read. Otherwise the result is not cached.
+runtime::task<> cached_reads::wait_for_replay()
 {
-    if (session.causal.sample().snapshot != 0) co_return;
-    const auto read = cacheable_read_of(session.client, session.work(), framing);
-    if (read && check_session_cacheable(session, *read) == cache_refusal::none &&
-        check_read_cacheable(session, *read).why == cache_refusal::none)
-        co_await wait_for_primary_sample(session.client, session.causal.ticket());
-}
-
-bool awaits_replay(const cache_state& caching)
-{
-    return caching.recorded && caching.recorded->awaited_ticket;
-}
-
-runtime::task<> wait_for_replay(client& client, cache_state& caching, session_work& work)
-{
+    auto& client = session_.client;
     auto& cluster = client.cluster();
     auto& loop = client.home.loop;
     auto& admission = cluster.cache->admission(loop.index());
-    auto recorded = std::exchange(caching.recorded, nullptr);
+    auto recorded = std::exchange(recorded_, nullptr);
     const auto ticket = *recorded->awaited_ticket;
     const auto until = loop.now() + client.settings->causal_reads_timeout;
     admission.begin_wait(loop.now(), until - loop.now());
@@ -255,19 +271,18 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, session_wo
     auto& replayed = cluster.cache->replayed_ticket(loop.index(), recorded->node());
     replayed = std::max(replayed, ticket);
     if (recorded->key().empty())
-        work.replayed_at_begin.second = replayed;
+        basis_->replayed = replayed;
     else
-        caching.recorded = std::move(recorded);
+        recorded_ = std::move(recorded);
 }
 
-bool answer_from_cache(session_state& session, const request_framing& framing,
-                       const request_route& route)
+bool cached_reads::answer_from_memory(const request_framing& framing, const request_route& route)
 {
-    const auto read = begin_lookup(session, framing);
+    const auto read = begin_lookup(framing);
     if (!read) return false;
-    auto& home = session.home();
-    auto& cache = *session.cluster().cache;
-    const auto key = cache_key_of(session, *read);
+    auto& home = session_.home();
+    auto& cache = *session_.cluster().cache;
+    const auto key = cache_key_of(session_, *read);
     const auto hash = cache.results.hash_of(key);
     // Under load most queries run only once, and caching them all would cost more than it saves.
     const bool is_admitted = cache.note_key_seen(home.loop.index(), hash) ||
@@ -277,18 +292,18 @@ bool answer_from_cache(session_state& session, const request_framing& framing,
         cache.count_miss(home.loop.index(), cache_refusal::none);
         return false;
     }
-    auto refusal = check_session_cacheable(session, *read);
+    auto refusal = check_session_cacheable(session_, *read);
     if (refusal == cache_refusal::none &&
         routing::cache_hint_of(read->sql) == routing::cache_hint::forbid)
         refusal = cache_refusal::forbidden;
     if (refusal == cache_refusal::none) {
-        if (send_if_cached(session, framing, *read, key, hash)) return true;
+        if (send_if_cached(session_, framing, *read, key, hash)) return true;
         if (is_admitted) {
-            const auto eligibility = check_read_cacheable(session, *read);
+            const auto eligibility = check_read_cacheable(session_, *read);
             refusal = eligibility.why;
             if (refusal == cache_refusal::none) {
-                refusal = begin_recording(session, *read, {std::string{key}, route.node},
-                                          *eligibility.catalog);
+                refusal =
+                    begin_recording(*read, std::string{key}, route.node, *eligibility.catalog);
             }
         }
     }
@@ -316,11 +331,11 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     return std::string{routing::text_of(refusal)};
 }
 
-void store_recorded_result(session_state& session, const server_link& link)
+void cached_reads::store(const server_link& link)
 {
-    auto& client = session.client;
-    auto& work = session.work();
-    const auto recorded = std::exchange(session.caching.recorded, nullptr);
+    auto& client = session_.client;
+    auto& work = session_.work();
+    const auto recorded = std::exchange(recorded_, nullptr);
     const bool is_storable = recorded && recorded->node() == link.node() &&
                              !recorded->awaited_ticket && link.cache_version != 0;
     if (!is_storable || work.progress.has_failed()) return;
@@ -343,6 +358,59 @@ void store_recorded_result(session_state& session, const server_link& link)
     const auto item = hashed_name(key);
     if (result->snapshot != 0) recorded->versions.push_back(std::to_string(result->snapshot));
     cache.shared->keep(item, seal(item, key, recorded->versions, *result, cache.shared->secret()));
+}
+
+runtime::task<> cached_reads::answer(const request_framing& framing, request_result& result)
+{
+    if (session_.causal.is_cluster_wide() || session_.cluster().cache->shared)
+        return wait_and_answer(framing, result);
+    if (answer_from_memory(framing, result.route))
+        result.take(request_outcome::cache_hit);
+    else if (awaits_replay())
+        return wait_to_record(framing, result);
+    return {};
+}
+
+runtime::task<> cached_reads::wait_and_answer(const request_framing& framing,
+                                              request_result& result)
+{
+    if (session_.causal.is_cluster_wide()) {
+        co_await wait_for_snapshot(session_, framing);
+        result.take(end_cache_wait(session_, framing));
+        if (!result.is_pending()) co_return;
+    }
+    const auto& route = result.route;
+    const bool is_shared = session_.cluster().cache->shared != nullptr;
+    bool is_hit = !is_shared && answer_from_memory(framing, route);
+    if (is_shared) is_hit = co_await answer_from_memcached(framing, route);
+    if (is_shared && !is_hit)
+        co_await session_.writes.announce(framing, route.choice.target == routing::target::primary);
+    if (awaits_replay()) co_return co_await wait_to_record(framing, result);
+    result.take(unless_session_ended(session_, is_hit ? request_outcome::cache_hit
+                                                      : request_outcome::pending));
+}
+
+runtime::task<> cached_reads::wait_to_record(const request_framing& framing, request_result& result)
+{
+    co_await wait_for_replay();
+    result.take(end_cache_wait(session_, framing));
+}
+
+runtime::task<bool> cached_reads::answer_after_describe(const request_framing& framing,
+                                                        const request_route& route,
+                                                        const server_link& link)
+{
+    const bool is_shared = session_.cluster().cache->shared != nullptr;
+    // A cached reply must not overtake the description.
+    if (link.ledger.is_settled() && !link.input.is_in_long_message()) {
+        if (session_.causal.is_cluster_wide()) co_await wait_for_snapshot(session_, framing);
+        if (!is_shared && answer_from_memory(framing, route)) co_return true;
+        if (is_shared && co_await answer_from_memcached(framing, route)) co_return true;
+    }
+    if (is_shared)
+        co_await session_.writes.announce(framing, route.node == session_.checkout.main_node());
+    if (awaits_replay()) co_await wait_for_replay();
+    co_return false;
 }
 
 }  // namespace pgtorii::core

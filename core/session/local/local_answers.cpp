@@ -2,7 +2,10 @@
 
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/failure/connection_loss.hpp"
-#include "core/session/local/cached_reads.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refused_statement.hpp"
+#include "core/session/local/cacheable_read.hpp"
+#include "core/session/local/local.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/router.hpp"
@@ -156,6 +159,21 @@ void answer_locally(session_state& session, const request_framing& framing, cons
     }
     send_ready(session);
     session.client.input.consume(framing.bytes);
+}
+
+task<request_outcome> answer_command(session_state& session, const request_framing& framing)
+{
+    census snapshot;
+    if (framing.type == request_framing::kind::query && session.transaction.status() != 'E') {
+        if (session.work().request.facts->first().destination == routing::destination::local)
+            co_await yield_to_other_sessions(session.client);
+        if (const auto error = co_await collect_for_command(session, snapshot)) {
+            session.client.refuse(*error);
+            co_return co_await fail_request(session, framing);
+        }
+    }
+    answer_locally(session, framing, snapshot);
+    co_return unless_session_ended(session, request_outcome::answered_locally);
 }
 
 }  // namespace pgtorii::core

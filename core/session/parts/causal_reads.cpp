@@ -16,6 +16,32 @@ std::size_t database_key(const client& client)
 
 }  // namespace
 
+void write_set::add(ha::causal_board& board, std::size_t database,
+                    const routing::statement_effects& effects)
+{
+    const bool may_run_ddl = effects.catalog != routing::catalog_effect::none;
+    if (may_run_ddl && !ddl_) {
+        board.begin_ddl();
+        ddl_.reset(&board);
+    }
+    writes_all_tables_ |= may_run_ddl || effects.writes > routing::extent::tables;
+    if (writes_all_tables_ || effects.writes == routing::extent::nothing) return;
+    for (const auto table : effects.written_keys.all()) {
+        const auto bucket =
+            static_cast<std::uint16_t>(ha::causal_board::bucket_of(database, table));
+        const auto at = std::ranges::lower_bound(buckets_, bucket);
+        if (at == buckets_.end() || *at != bucket) buckets_.insert(at, bucket);
+    }
+}
+
+std::uint64_t write_set::publish(ha::causal_board& board) const
+{
+    const auto ticket = board.request();
+    if (writes_all_tables_) board.note_write_of_all(ticket);
+    for (const auto each : buckets_) board.note_write(each, ticket);
+    return ticket;
+}
+
 // Any write that the read must see precedes both the session's logical timestamp (ticket) and the
 // tables' last write, so the session needs no list of the tables it has written.
 std::uint64_t causal_reads::ticket_for(const routing::catalog_facts* read) const

@@ -6,10 +6,9 @@
 #include "core/links/server_link.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/client.hpp"
-#include "core/session/parts/listener_state.hpp"
 #include "core/session/parts/node_review.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
-#include "core/session/parts/sequence_reservation.hpp"
+#include "core/session/parts/sequence_values.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
 #include "core/session/worker/cluster_context.hpp"
@@ -38,7 +37,8 @@ namespace pgtorii::core {
 class checkout {
 public:
     checkout(client& owner, session_record& record, const transaction& current)
-        : client_(owner),
+        : sequences(owner),
+          client_(owner),
           record_(record),
           transaction_(current)
     {
@@ -128,6 +128,7 @@ public:
     bool is_exclusive = false;
     int balanced_node = -1;  ///< The session's load balance node, or -1.
     node_review balance_review;
+    sequence_values sequences;
 
     /// Returns true if the session returns its connections to the pool between transactions.
     bool shares_connections() const
@@ -251,33 +252,12 @@ public:
         return rare_ ? rare_->paused_since : clock::time_point{};
     }
 
-    // Reservation of a released connection for currval(): checkout_sequences.cpp
-    bool reserves_for_currval() const { return reservation_.is_active(); }
-    void note_sequence_advanced();
-    void note_sequence_read() { reservation_.note_call(); }
     /// Returns true if clients wait, and the session's pool slot of the primary might serve one.
     bool is_slot_contended() const { return link_pool::has_waiters(*client_.pool); }
-    /// Returns true if the session's currval() values are on a connection that it has released.
-    bool has_released_sequences() const { return has_released_sequences_; }
-    void note_late_currval();
-    /// Counts a function call that needs DISCARD SEQUENCES. Returns true if there have been many.
-    bool count_discard_for_call();
+
     /// Logs, at a bounded rate, that a connection is replaced because another session has defined
     /// custom settings on it.
     void log_foreign_settings() const;
-    void end_reservation();
-    void forget_sequence_values();
-
-    // LISTEN: checkout/shared_channels.cpp
-    /// Returns null unless a state check has found channels that the session still has.
-    listener_state* listener() { return rare_ ? rare_->listener.get() : nullptr; }
-    const listener_state* listener() const { return rare_ ? rare_->listener.get() : nullptr; }
-    listener_state& become_listener()
-    {
-        if (!listener()) rare().listener = std::make_unique<listener_state>(client_.events);
-        return *listener();
-    }
-    void forget_listener() { rare().listener.reset(); }
 
     /// Makes later checkouts prefer the session's previous connections. After DDL, only the server
     /// process that ran it has the new definitions in its caches.
@@ -286,13 +266,12 @@ public:
 private:
     /// Holds rarely used state, which is allocated on demand.
     struct rare_state {
-        std::unique_ptr<runtime::deadline> currval_timer;  // ends the reservation if clients wait
+
         std::vector<int> avoided;
         std::uint64_t avoided_epoch = 0;  // the version of the cluster state that `avoided` is for
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;
         clock::time_point wait_notice_at{};  // the last notice that the pool is exhausted
         clock::time_point paused_since{};
-        std::unique_ptr<listener_state> listener;
     };
     rare_state& rare()
     {
@@ -320,8 +299,6 @@ private:
     runtime::task<bool> close_idle_on_server(int node);
     bool must_abandon(const server_link& link, opening& outcome) const;
     bool is_main_in_recovery(const server_link& link) const;
-    session_key reservation_owner();
-    void arm_reservation_timer();
 
     client& client_;
     cluster_context* cluster_ = nullptr;  // copied from the client to save a memory load
@@ -334,12 +311,7 @@ private:
     std::int16_t unused_slot_node_ = -1;  // a standby with a slot but no connection, or -1
     /// The primary's pool slot was granted before a server had authenticated the client.
     bool has_unauthenticated_slot_ = false;
-    bool has_extra_slot_ = false;          // for a login, pg_cancel_backend() or the like
-    bool has_released_sequences_ = false;  // sequence values are on a released connection
-    sequence_reservation reservation_;
-    std::uint8_t discards_for_calls_ = 0;
-    // Identifies the connection with the latest sequence values.
-    std::uint16_t sequence_version_ = 0;
+    bool has_extra_slot_ = false;  // for a login, pg_cancel_backend() or the like
 };
 
 }  // namespace pgtorii::core

@@ -20,10 +20,8 @@ void checkout::note_checked_out(server_link& link)
         link.previous_holder_left = link.returned_at;
         link.residue.change_client();
         needs_reset |= link.residue.remove(residue::foreign_settings);
-    } else if (link.last_holder == client_.identity() &&
-               link.numbers_version != sequence_version_) {
-        link.residue.add(
-            residue::foreign_sequences);  // the session has since called nextval() elsewhere
+    } else if (link.last_holder == client_.identity()) {
+        sequences.note_return(link);
     }
     if (needs_reset) [[unlikely]]
         link.settings = session_settings::with_unknown(link.settings);
@@ -78,11 +76,8 @@ bool checkout::take_idle(int server)
     auto& idle = cluster_->idle;
     // The connection reserved for currval() is held during reads on a standby too, or it could be
     // lost meanwhile.
-    if (reserves_for_currval() && !has_primary_slot_ && transaction_.status() == 'I') {
-        if (auto kept = idle.take_kept(*client_.pool, client_.identity()))
-            adopt_connection(std::move(kept));
-        else
-            reservation_.end();
+    if (sequences.has_reservation() && !has_primary_slot_ && transaction_.status() == 'I') {
+        if (auto kept = sequences.take_reserved()) adopt_connection(std::move(kept));
         if (has_primary_slot_ && server == primary_budget) return true;
     }
     std::unique_ptr<server_link> found;
@@ -167,7 +162,7 @@ void checkout::take_extra_slot()
 
 void checkout::release_connections()
 {
-    const auto reserved_for = reservation_owner();
+    const auto reserved_for = sequences.note_release(links, !cluster_->paused || !is_paused());
     const int primary = cluster_->view->primary;
     // The primary's connection is released last, so that the next transaction finds the standby's
     // pool slot free.
@@ -188,7 +183,6 @@ void checkout::release_connections()
         cluster_->idle.put(std::move(main), reserved_for);
     }
     release_pool_slots();
-    arm_reservation_timer();
 }
 
 }  // namespace pgtorii::core

@@ -9,28 +9,6 @@
 
 namespace pgtorii::core {
 
-/// Records what a transaction must publish to other pgtorii instances that share a memcached.
-class shared_cache_state {
-public:
-    /// Keeps the first cluster-wide cache version that the transaction has seen.
-    void note_version(std::uint32_t version, bool begins_transaction)
-    {
-        if (begins_transaction || !has_version_) version_ = version;
-        has_version_ = true;
-    }
-    std::optional<std::uint32_t> take_version()
-    {
-        return std::exchange(has_version_, false) ? std::optional{version_} : std::nullopt;
-    }
-    void note_cluster_write() { has_cluster_write_ = true; }
-    bool take_cluster_write() { return std::exchange(has_cluster_write_, false); }
-
-private:
-    std::uint32_t version_ = 0;
-    bool has_version_ = false;
-    bool has_cluster_write_ = false;
-};
-
 /// Records the possible effects of a session's statements until a server has confirmed or excluded
 /// them. What they may have left on one connection is in connection_residue.
 class pending_effects {
@@ -86,7 +64,6 @@ public:
 
     [[no_unique_address]] catalog_changes catalog;
     core::ddl_series ddl_series;
-    [[no_unique_address]] shared_cache_state shared_cache;
 
 private:
     bool may_have_unknown_state_ = false;

@@ -1,7 +1,6 @@
 #pragma once
 
-#include "core/cache/query_cache.hpp"
-#include "core/cache/recording.hpp"
+#include "core/session/parts/cached_reads.hpp"
 #include "core/session/parts/causal_reads.hpp"
 #include "core/session/parts/checkout.hpp"
 #include "core/session/parts/client.hpp"
@@ -10,7 +9,9 @@
 #include "core/session/parts/pinning.hpp"
 #include "core/session/parts/session_ids.hpp"
 #include "core/session/parts/session_record.hpp"
+#include "core/session/parts/shared_channels.hpp"
 #include "core/session/parts/transaction.hpp"
+#include "core/session/parts/transaction_writes.hpp"
 #include "core/session/request/client_stream.hpp"
 #include "core/session/request/session_work.hpp"
 #include "core/session/worker/session_home.hpp"
@@ -20,12 +21,6 @@
 #include <string>
 
 namespace pgtorii::core {
-
-/// Holds a session's state for the query cache. Each member is null while unused.
-struct cache_state {
-    std::unique_ptr<recording> recorded;     ///< The current result, which may be cached.
-    std::unique_ptr<pending_writes> writes;  ///< The tables that the transaction has written.
-};
 
 /// Holds all parts of a client's session.
 ///
@@ -52,7 +47,9 @@ public:
     core::idle_time idle_time{client};
     client_stream stream;
     core::pending_effects effects;
-    cache_state caching;
+    transaction_writes writes{*this};
+    core::cached_reads cached_reads{*this};
+    shared_channels channels{*this};
 
     session_home& home() const { return client.home; }
     /// Requires that the login has read the startup message.

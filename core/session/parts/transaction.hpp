@@ -194,12 +194,6 @@ public:
     void require_primary() { needs_primary_ = true; }
     bool needs_primary() const { return needs_primary_; }
 
-    /// Records that the transaction or request has done something that is not proven read-only.
-    void note_write() { may_have_written_ = true; }
-    bool may_have_written() const { return may_have_written_; }
-    /// Returns may_have_written() once, when the transaction may have committed.
-    bool take_write() { return std::exchange(may_have_written_, false); }
-
     /// Records that a standby, the cache or a former primary has answered a query.
     void note_read_elsewhere() { has_read_elsewhere_ = true; }
     bool has_read_elsewhere() const { return has_read_elsewhere_; }
@@ -222,14 +216,14 @@ private:
     void leave_node()
     {
         node_ = -1;
-        may_have_written_ = has_snapshot_ = false;
+        has_snapshot_ = false;
         standby_score_ = 0;
     }
 
     // The tracker has the server's status, which distinguishes `on_primary` from `none`.
     core::placement placement_ = placement::none;
     bool needs_primary_ = false;
-    bool may_have_written_ = false;
+
     bool has_read_elsewhere_ = false;
     bool has_snapshot_ = false;
     bool is_in_request_ = false;

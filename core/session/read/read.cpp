@@ -93,7 +93,7 @@ void note_rare_events(session_state& session, std::uint32_t events)
     // Give up the connection reserved for currval() if clients wait. One that starts waiting later
     // ends the reservation itself: see idle_leases.
     if (events & event_reservation && checkout.links.empty() && checkout.is_slot_contended())
-        checkout.end_reservation();
+        checkout.sequences.end_reservation();
     if (events & event_evicted && idle_time.is_counting()) idle_time.evict();
     if (events & event_limits && idle_time.is_counting()) {
         idle_time.end();

@@ -2,7 +2,6 @@
 
 #include "core/cache/query_cache.hpp"
 #include "core/session/analyze/extended_messages.hpp"
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
@@ -79,7 +78,7 @@ void end_failed_retry(session_state& session, const request_framing& framing,
                       std::span<const std::byte> messages)
 {
     auto& client = session.client;
-    end_writes(session);  // they may be announced in memcached
+    session.writes.release_cache();  // they may be announced in memcached
     if (session.transaction.status() != 'I')
         client.send_refusal();
     else if (!answer_refusal(session, framing, messages))
@@ -117,7 +116,7 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
         if (has_later_reads) drop_connection(session, *standby);
     }
     client.flush();
-    session.caching.recorded = nullptr;
+    session.cached_reads.stop_recording();
     work.request.plain_read = nullptr;  // the statement may write after all
     client.log(config::message_level::debug1,
                "retrying a read on the primary because a standby could not serve it");
@@ -126,7 +125,7 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
     request_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
-    if (cache && cache->shared) co_await announce_writes(session, framing, true);
+    if (cache && cache->shared) co_await session.writes.announce(framing, true);
     const bool is_in_transaction = session.transaction.status() != 'I';
     const bool begins = work.progress.has_sent_deferred_begin;
     drop_marked_results(work);

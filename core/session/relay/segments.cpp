@@ -141,7 +141,8 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
     client.log_input(segment.bytes);
     if (std::exchange(session.work().progress.awaits_bind, false) && !link.ledger.is_skipping()) {
         // After a cache hit only the Sync is left, which the next call serves.
-        if (co_await answer_after_describe(session, segment, route, link)) co_return stopped;
+        if (co_await session.cached_reads.answer_after_describe(segment, route, link))
+            co_return stopped;
         if (client.is_over()) co_return nothing;
     }
     auto* next_connection = &link;

@@ -68,7 +68,7 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
     if (!was_holding && action == commit_wait::action::pass) return false;
 
     pass(session, earlier);
-    session.caching.recorded = nullptr;
+    session.cached_reads.stop_recording();
     work.progress.commit_wait = next;
     if (next.is_holding())
         work.held.hold_for(held_replies::barrier);

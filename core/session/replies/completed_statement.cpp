@@ -129,7 +129,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     }
     if (facts.change == routing::setting_change::discard_all) {
         forget_statements(record, session.checkout, work, link, {});
-        session.checkout.forget_sequence_values();
+        session.checkout.sequences.forget(session.checkout.links);
         session.pinning.doubt_state();
         // A later statement of the same request may have pinned the session again.
         if (!work.progress.pins) session.pinning.unpin();

@@ -68,7 +68,7 @@ bool take_marked_reply(session_state& session, server_link& link,
     const bool is_end = type == 'Z' && !reply.swallowed;
     if (forwarded.empty() && !is_end) return false;
     auto& held = work.held;
-    session.caching.recorded = nullptr;
+    session.cached_reads.stop_recording();
 
     // A Query that writes rows is described only once it has run.
     if (type == 'E' && reply.consumer == consumer::converted_query &&

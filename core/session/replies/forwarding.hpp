@@ -31,7 +31,7 @@ void hold_replies(client& client, session_work& work, std::string_view replies);
 /// Sends replies to the client, or holds them.
 inline void pass(session_state& session, std::span<const std::byte> replies)
 {
-    if (session.caching.recorded) session.caching.recorded->add(replies);
+    session.cached_reads.record(replies);
     if (session.work().held.holds_all())
         hold_replies(session.client, session.work(), protocol::as_text(replies));
     else

@@ -3,8 +3,6 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/cache/invalidation.hpp"
-#include "core/session/cache/notified_writes.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/parts/statement_statistics.hpp"
@@ -14,6 +12,7 @@
 #include "core/session/replies/interrupted_result.hpp"
 #include "core/session/replies/server_errors.hpp"
 #include "core/session/replies/transaction_end.hpp"
+#include "core/session/writes/notified_writes.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
@@ -385,10 +384,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     case 'S': return on_parameter(session, link, body, reply);
     case 'N': return on_notice(session, body, reply, is_internal_reply);
     case 'A':
-        if (auto* const listener = session.checkout.listener(); listener && listener->transfer) {
-            listener->transfer->add(protocol::as_text(body));
-            return false;
-        }
+        if (session.channels.take_notification(protocol::as_text(body))) return false;
         return on_notification(session.client, work, link, body);
     case 'G':
         // COPY FROM STDIN: the client's data belongs to this request. An extended request needs

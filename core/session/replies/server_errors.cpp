@@ -220,8 +220,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
         session.record.prepared.remove(std::string{});
     if (has_run_nothing(session, fields, reply)) {
         withdraw_effects(session, link);
-        if (session.caching.writes && session.transaction.status() == 'I')
-            session.caching.writes->cancel();
+        if (session.transaction.status() == 'I') session.writes.withdraw();
     } else if (rolls_back_ddl(session, code, reply)) {
         withdraw_ddl(session);
     } else if (const auto* const failed =

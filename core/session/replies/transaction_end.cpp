@@ -1,7 +1,6 @@
 #include "core/session/replies/transaction_end.hpp"
 
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/completed_statement.hpp"
 
@@ -42,13 +41,10 @@ bool end_for_catalog(session_state& session, server_link& link, transaction_outc
 
 void end_for_causal_reads(session_state& session, transaction_outcome outcome)
 {
-    const auto& written = session.work().written;
-    if (!session.transaction.may_have_written() && written.is_empty()) return;
-    session.causal.publish(written);
+    session.writes.publish();
     if (!outcome.has_ended) return;
     // After AND CHAIN, the request's other statements may be in the new transaction.
-    if (outcome.status == 'I' || session.record.tracker.unit_is_single())
-        (void)session.transaction.take_write();
+    if (outcome.status == 'I' || session.record.tracker.unit_is_single()) session.writes.forget();
 }
 
 void end_on_standbys(session_home& home, const checkout& checkout, const server_link& ended)
@@ -95,7 +91,7 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
     const auto version_before = record.settings.version();
     if (status == 'I') end_for_portals_and_settings(record.settings, work);
     const bool needs_check = end_for_catalog(session, link, outcome);
-    if (session.caching.writes && outcome.has_ended && !needs_check) end_writes(session);
+    if (outcome.has_ended && !needs_check) session.writes.release_cache();
 
     // RESET has not changed application_name on the server, so no ParameterStatus has arrived.
     if (std::exchange(work.progress.resets_application_name, false) && client.pool->shares_names)

@@ -16,15 +16,15 @@ public:
     /// Called when a request arrives outside a transaction.
     void begin_transaction()
     {
-        has_only_read_ = true;
+        is_replayable_ = true;
         is_in_block_ = false;
         has_results_ = false;
-        lost_node = -1;
+        lost_node_ = -1;
         savepoints_.clear();
     }
 
     /// Records a statement that is not proven to be read-only.
-    void note_effect() { has_only_read_ = false; }
+    void forbid_replay() { is_replayable_ = false; }
     /// A server has completed a statement with session effects.
     void completed(const routing::statement_facts& facts);
     /// Records a completed SET or set_config().
@@ -44,17 +44,19 @@ public:
         return !has_results_ || loss_count == loss_count_;
     }
 
-    bool has_only_read() const { return has_only_read_; }
+    bool is_replayable() const { return is_replayable_; }
     /// Returns the statements that define the open savepoints, to be run after the settings.
     std::string savepoint_statements() const;
 
-    /// The last node whose loss the transaction has survived, or -1.
-    int lost_node = -1;
+    /// Returns the last node whose loss the transaction has survived, or -1.
+    int lost_node() const { return lost_node_; }
+    void note_loss(int node) { lost_node_ = node; }
 
 private:
-    bool has_only_read_ = true;
+    bool is_replayable_ = true;
     bool is_in_block_ = false;
     bool has_results_ = false;
+    int lost_node_ = -1;
     std::uint64_t loss_count_ = 0;  // before the first result
     std::vector<std::string> savepoints_;
 };

@@ -64,7 +64,7 @@ void session_work::clear()
     portals.clear();
     pipeline.reset();
     names.clear();
-    written.clear();
+
     standby.clear();
     altering.finish(true);
     retry_buffer.forget();

@@ -14,7 +14,6 @@
 #include "core/session/request/request_progress.hpp"
 #include "core/session/request/retry_buffer.hpp"
 #include "core/session/request/standby_part.hpp"
-#include "core/session/request/write_set.hpp"
 #include "core/statistics/statement_timer.hpp"
 #include "protocol/pg_error.hpp"
 #include "routing/rules/decision.hpp"
@@ -95,10 +94,10 @@ struct session_work {
     internal_replies internal;
 
     statement_timer timer;
-    // These five last as long as the transaction.
+    // These four last as long as the transaction.
     commit_tracker commit;
     read_history reads;
-    write_set written;
+
     standby_part standby;
     altered_tables::change altering;
     pending_statements pending;
@@ -119,10 +118,7 @@ struct session_work {
     bool is_terminated_by_sql = false;  ///< Another session has called pg_terminate_backend().
     /// A message for a standby's portal goes to the primary to be refused: see is_still_failed().
     bool refuses_portal = false;
-    /// For the query cache: the versions of the catalog and of the roles before the transaction.
-    std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
-    /// Likewise: the standby for its reads, and the causal ticket that the standby had replayed.
-    std::pair<int, std::uint64_t> replayed_at_begin{-1, 0};
+
     unsigned lookup_count = 0;  ///< Catalog lookups that the open transaction has waited for.
     /// Of a Query that is passed on as it comes.
     std::optional<routing::statement_scan> long_text;

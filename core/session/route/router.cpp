@@ -184,7 +184,7 @@ bool wants_primary_checked(session_state& session, const request_route& route)
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
     const bool has_others = session.cluster().view->nodes.size() > 1;
-    if (session.cluster().cache) return is_read && !session.transaction.may_have_written();
+    if (session.cluster().cache) return is_read && !session.writes.may_exist();
     return is_read && session.transaction.status() == 'I' && has_others &&
            route.choice.reason == reason::session_pinned;
 }

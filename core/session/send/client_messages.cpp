@@ -8,7 +8,6 @@
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/possible_effects.hpp"
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
@@ -110,7 +109,7 @@ void record_effects(session_state& session, server_link& link,
     auto& work = session.work();
     if (!effects.only_reads ||
         effects.leaves(~unsigned{routing::statement_effects::recorded_settings}))
-        work.reads.note_effect();
+        work.reads.forbid_replay();
     if (!session.is_main(link)) return;
     if (work.commit.is_enabled()) {
         work.commit.note_effects(effects);
@@ -120,10 +119,7 @@ void record_effects(session_state& session, server_link& link,
             work.retry_buffer.forbid_retry_on_primary();
         }
     }
-    if (effects.touches_data) session.transaction.note_write();
-    note_written(session, effects);
-    if (effects.touches_data && session.cluster().cache)
-        session.cluster().cache->writers.add(link.backend_pid, session.now());
+    session.writes.add(link, effects);
 }
 
 namespace {
@@ -167,7 +163,7 @@ void note_bind(session_state& session, server_link& link, const request_message&
     if (routing::needs_catalog(*content))
         record_effects(session, link, possible_effects(session, content, session.is_main(link)));
     else if (session.is_main(link))
-        note_written(session, possible_effects(session, content));  // FETCH may run the portal
+        session.writes.add_tables(possible_effects(session, content));  // FETCH may run the portal
 }
 
 /// Returns the possible effects of an Execute whose portal no known Bind has opened. The portal may
@@ -297,10 +293,9 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
         session.record.tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
         work.retry_buffer.forbid_retry_on_primary();
-        work.reads.note_effect();
+        work.reads.forbid_replay();
         session.transaction.require_primary();
-        work.written.add_all();
-        session.transaction.note_write();
+        session.writes.add_unknown();
         return;
     }
     // BEGIN, COMMIT and ROLLBACK have no effects of their own, except that COMMIT starts the

@@ -257,7 +257,7 @@ void note_unanswered(session_state& session, server_link& link)
         if (!each.request.items.empty() && session.client.settings->log_statement)
             session.client.log_statement(each.request.items.front().statement->text);
     }
-    if (session.caching.writes) session.caching.writes->begin();
+    session.writes.expect_commit();
 }
 
 }  // namespace pgtorii::core

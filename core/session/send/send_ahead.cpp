@@ -4,7 +4,6 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/possible_effects.hpp"
-#include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/follow_up.hpp"
 #include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -169,7 +168,8 @@ bool begin_pipeline(session_state& session, const server_link& link, const reque
     if (work.progress.has_sent_deferred_begin || work.progress.has_sent_reset || has_replayed ||
         work.retry_buffer.is_retrying() || session.transaction.status() == 'E')
         return false;
-    if (checkout.listener() || checkout.has_extra_slot() || (cache && cache->shared)) return false;
+    if (session.channels.is_listening() || checkout.has_extra_slot() || (cache && cache->shared))
+        return false;
     const bool is_main = link.node() == checkout.main_node();
     const auto found = pipelined_effects(session, is_main);
     if (!found) return false;
@@ -270,9 +270,8 @@ bool send_next(session_state& session, server_link& link)
     client.input.consume(framed.bytes);
     // The server may commit before the request becomes the current one.
     if (session.cluster().cache && link.node() == pipeline.main_node()) {
-        suspend_results(client, next.effects, pipeline.cache_guard());
-        if (next.effect == request_effect::commit && session.caching.writes)
-            session.caching.writes->begin();
+        session.writes.suspend_results(next.effects, pipeline.cache_guard());
+        if (next.effect == request_effect::commit) session.writes.expect_commit();
     }
     const auto effect = next.effect;
     pipeline.push(std::move(next));

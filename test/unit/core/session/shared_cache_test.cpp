@@ -25,11 +25,10 @@ TEST_CASE("A write is not sent before its announcement to memcached has ended")
         fixture.react();
     }
     CHECK(fixture.primary.received() == "Q(DO '')");
-    REQUIRE(fixture.session.caching.writes);
-    CHECK(fixture.session.caching.writes->may_be_committed());
-    CHECK(fixture.session.caching.writes->is_announced(table_versions::name_of("d", {})));
+    CHECK_FALSE(table_version::is_quiet(cache->tables.of("d", {})->now()));
+    CHECK(fixture.session.writes.is_announced(table_versions::name_of("d", {})));
 
-    fixture.session.caching.writes.reset();
+    fixture.session.writes.release_cache();
     fixture.session.client.cluster().cache = nullptr;
 }
 

@@ -93,7 +93,7 @@ TEST_CASE_METHOD(stage_fixture,
                  "The COMMIT of a transaction that was lost with its server gets 40001")
 {
     begin_transaction();
-    session.work().reads.note_effect();
+    session.work().reads.forbid_replay();
     disconnect(primary);
     REQUIRE(handle_idle_events(session));
     read(query("COMMIT"));

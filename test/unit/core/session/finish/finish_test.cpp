@@ -32,8 +32,7 @@ TEST_CASE_METHOD(stage_fixture, "A request counts as a query only if it was answ
     if (outcome == answered || outcome == connection_lost)
         result.stopwatch.emplace(session.home().figures, primary_node, chosen.choice,
                                  session.home().loop.now());
-    CHECK(finish_request(session.client, session.transaction, session.work(), result) ==
-          (outcome != session_ended));
+    CHECK(finish_request(session, result) == (outcome != session_ended));
     const auto& counted = *session.client.figures;
     CHECK(std::cmp_equal(counted.queries.get(), count));
     CHECK(std::cmp_equal(counted.transactions.get(), is_in_transaction ? 0 : count));
@@ -50,7 +49,7 @@ TEST_CASE_METHOD(stage_fixture, "A client whose primary is lost gets the outcome
         }));
     CAPTURE(is_in_transaction, sql);
     if (is_in_transaction) begin_transaction();
-    session.work().reads.note_effect();
+    session.work().reads.forbid_replay();
     relay(query(sql));
     disconnect(primary);
     CHECK(run(end_request()) == request_outcome::connection_lost);

@@ -49,12 +49,10 @@ TEST_CASE("A lost transaction stays lost unless it is replaced on another server
     transaction lost{tracker};
     tracker.ready('T');
     lost.set_node(0);
-    lost.note_write();
     lost.note_snapshot();
     lost.lose(0);
     tracker.lost_transaction();
     CHECK_FALSE(lost.has_snapshot());
-    CHECK_FALSE(lost.may_have_written());
 
     const auto unreported = lost.begin_replacement();
     CHECK(unreported == 0);

@@ -40,6 +40,31 @@ TEST_CASE("The outcome of a lost server connection depends on the state of the s
     }
 }
 
+TEST_CASE("No loss of a connection hides lost state, a lost transaction or a possible commit")
+{
+    for (unsigned bits = 0; bits < 128; ++bits) {
+        CAPTURE(bits);
+        const auto has = [bits](unsigned bit) { return (bits >> bit & 1U) != 0; };
+        const loss_situation now{.is_awaited = has(0),
+                                 .is_main = has(1),
+                                 .has_unmovable_state = has(2),
+                                 .loses_setting = has(0) && has(3),
+                                 .is_terminated_by_admin = has(4),
+                                 .in_transaction = has(5),
+                                 .may_be_committed = has(0) && has(6)};
+        const auto outcome = loss_of(now);
+        const bool loses_nothing =
+            !now.is_main || (!now.has_unmovable_state && !now.in_transaction);
+        CHECK((outcome == loss::unnoticed) == (!now.is_awaited && loses_nothing));
+        if (now.loses_setting || (now.is_main && now.has_unmovable_state))
+            CHECK(outcome == loss::session_ends);
+        else if (!now.is_main)
+            CHECK(outcome != loss::session_ends);
+        if (now.is_main && now.may_be_committed)
+            CHECK((outcome == loss::unknown || outcome == loss::session_ends));
+    }
+}
+
 TEST_CASE("The error for a lost server connection claims only what is certain")
 {
     using pgtorii::core::error_of_loss;

@@ -1,4 +1,4 @@
-#include "core/session/cache/invalidation.hpp"
+#include "core/session/parts/transaction_writes.hpp"
 
 #include "core/cache/query_cache.hpp"
 #include "core/session/analyze/possible_effects.hpp"
@@ -16,12 +16,6 @@ using routing::extent;
 using runtime::task;
 
 namespace {
-
-pending_writes& writes_of(cache_state& caching)
-{
-    if (!caching.writes) caching.writes = std::make_unique<pending_writes>();
-    return *caching.writes;
-}
 
 /// Calls `use(database, table)` for each cache version that the writes invalidate. An empty table
 /// means the whole database, and an empty database means the whole cluster.
@@ -69,7 +63,7 @@ std::uint32_t shared_version_in(const shared_results::lookup_result& fetched)
 task<bool> refresh_facts(session_state& session, const std::vector<routing::query_facts_ptr>& texts)
 {
     if (!session.work().request.has_checked_memcached) {
-        const auto fetched = co_await look_up_in_memcached(session, {}, hashed_name({}));
+        const auto fetched = co_await session.writes.look_up_in_memcached({}, hashed_name({}));
         if (fetched.what == shared_results::lookup_result::kind::being_written) co_return false;
     }
     const auto until = session.now() + session.client.settings->catalog_wait_timeout;
@@ -118,23 +112,6 @@ task<routing::statement_effects> effects_of_request(session_state& session,
     co_return all;
 }
 
-task<> announce(client& client, cache_state& caching, const routing::statement_effects& effects)
-{
-    auto& shared = *client.cluster().cache->shared;
-    std::vector<std::string> tables;
-    for_each_written(client, effects, [&](std::string_view database, std::string_view table) {
-        auto name = table_versions::name_of(database, table);
-        const bool is_new = std::ranges::find(tables, name) == tables.end() &&
-                            !(caching.writes && caching.writes->is_announced(name));
-        if (is_new) tables.push_back(std::move(name));
-    });
-    if (tables.empty()) co_return;
-    runtime::awaited_value<std::string> begun{client.home.loop, client.events, event_memcached};
-    shared.begin_writes(tables, begun.deliver());
-    co_await client.wait_until([&] { return begun.is_there(); }, {.ends_at = interruption::none});
-    writes_of(caching).note_announced(shared, std::move(tables), begun.take());
-}
-
 /// Invalidates the database's results if another pgtorii ran DDL between the analysis of a write
 /// and its commit.
 void check_concurrent_ddl(const client& client, std::uint32_t version, shared_results& shared)
@@ -150,102 +127,133 @@ void check_concurrent_ddl(const client& client, std::uint32_t version, shared_re
 
 }  // namespace
 
-void note_written(session_state& session, const routing::statement_effects& effects)
+pending_writes& transaction_writes::cached()
 {
-    add_writes(session.client, session.work().written, effects);
-    auto* const cache = session.cluster().cache;
+    if (!cached_) cached_ = std::make_unique<pending_writes>();
+    return *cached_;
+}
+
+void transaction_writes::add(const server_link& primary, const routing::statement_effects& effects)
+{
+    may_exist_ |= effects.touches_data;
+    add_tables(effects);
+    if (auto* const cache = session_.cluster().cache; cache && effects.touches_data)
+        cache->writers.add(primary.backend_pid, session_.now());
+}
+
+void transaction_writes::publish()
+{
+    if (may_exist_ || !tables_.is_empty()) session_.causal.publish(tables_);
+}
+
+task<> transaction_writes::announce_effects(const routing::statement_effects& effects)
+{
+    auto& client = session_.client;
+    auto& shared = *client.cluster().cache->shared;
+    std::vector<std::string> tables;
+    for_each_written(client, effects, [&](std::string_view database, std::string_view table) {
+        auto name = table_versions::name_of(database, table);
+        const bool is_new = std::ranges::find(tables, name) == tables.end() && !is_announced(name);
+        if (is_new) tables.push_back(std::move(name));
+    });
+    if (tables.empty()) co_return;
+    runtime::awaited_value<std::string> begun{client.home.loop, client.events, event_memcached};
+    shared.begin_writes(tables, begun.deliver());
+    co_await client.wait_until([&] { return begun.is_there(); }, {.ends_at = interruption::none});
+    cached().note_announced(shared, std::move(tables), begun.take());
+}
+
+void transaction_writes::add_tables(const routing::statement_effects& effects)
+{
+    add_writes(session_.client, tables_, effects);
+    auto* const cache = session_.cluster().cache;
     if (!cache) return;
-    for_each_written(session.client, effects,
+    for_each_written(session_.client, effects,
                      [&](std::string_view database, std::string_view table) {
-                         writes_of(session.caching).add(cache->tables.of(database, table));
+                         cached().add(cache->tables.of(database, table));
                      });
     const bool is_ddl = effects.ddl != routing::ddl_scope::none;
-    if (is_ddl) writes_of(session.caching).suspend(cache->tables.of(session.client.database(), {}));
-    if (is_ddl || effects.writes == extent::cluster)
-        session.effects.shared_cache.note_cluster_write();
+    if (is_ddl) cached().suspend(cache->tables.of(session_.client.database(), {}));
+    if (is_ddl || effects.writes == extent::cluster) has_cluster_write_ = true;
     // Outside a transaction block every statement commits, even one that the configuration declares
     // a read.
-    const auto& tracker = session.record.tracker;
-    if (session.caching.writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
-        session.caching.writes->begin();
+    const auto& tracker = session_.record.tracker;
+    if (tracker.unit_may_commit() || !tracker.unit_is_open()) expect_commit();
 }
 
-task<> note_catalog_written(session_state& session)
+task<> transaction_writes::announce_ddl()
 {
-    auto* const cache = session.cluster().cache;
+    auto* const cache = session_.cluster().cache;
     if (!cache || !cache->shared) co_return;
     const routing::statement_effects everything{.writes = extent::cluster};
-    note_written(session, everything);
-    co_await announce(session.client, session.caching, everything);
+    add_tables(everything);
+    co_await announce_effects(everything);
 }
 
-void end_writes(session_state& session)
+void transaction_writes::end_in_cache()
 {
-    auto& client = session.client;
-    auto& caching = session.caching;
-    const auto version = session.effects.shared_cache.take_version();
-    if (!caching.writes || caching.writes->is_empty()) return;
+    auto& client = session_.client;
+    const auto version = std::exchange(shared_version_, std::nullopt);
+    if (!cached_ || cached_->is_empty()) return;
     auto* const shared = client.cluster().cache->shared.get();
-    const bool is_unannounced = session.effects.shared_cache.take_cluster_write() && shared &&
-                                !caching.writes->is_announced(table_versions::name_of({}, {}));
+    const bool is_unannounced = std::exchange(has_cluster_write_, false) && shared &&
+                                !is_announced(table_versions::name_of({}, {}));
     if (is_unannounced) invalidate_shared(*shared, {});
     if (version && shared) check_concurrent_ddl(client, *version, *shared);
-    caching.writes->end(client.cluster().causal.request());
+    cached_->end(client.cluster().causal.request());
 }
 
-void track_unfinished_writes(session_state& session, const server_link& link)
+void transaction_writes::abandon(const server_link& link)
 {
     const bool is_writer =
-        session.checkout.is_exclusive || link.node() == session.transaction.writing_node();
-    if (is_writer && session.effects.catalog.may_have_changed()) {
-        session.cluster().note_possible_ddl(session.client.catalog());
+        session_.checkout.is_exclusive || link.node() == session_.transaction.writing_node();
+    if (is_writer && session_.effects.catalog.may_have_changed()) {
+        session_.cluster().note_possible_ddl(session_.client.catalog());
         // The catalog cache may not learn of the commit, so no result may outlive it.
-        if (auto& writes = session.caching.writes)
-            writes->add(session.cluster().cache->tables.of(session.client.database(), {}));
+        if (cached_)
+            cached_->add(session_.cluster().cache->tables.of(session_.client.database(), {}));
     }
     if (!is_writer) return;
-    auto& cached = session.caching.writes;
-    const bool affects_cache = cached && cached->may_be_committed();
-    const auto& tracker = session.record.tracker;
+    const bool affects_cache = cached_ && cached_->may_be_committed();
+    const auto& tracker = session_.record.tracker;
     const bool affects_reads =
-        session.client.settings->causal_reads != config::causality::off &&
-        !session.work().written.is_empty() &&
-        (tracker.unit_may_commit() || !tracker.unit_is_open() || has_queued(session.work()));
+        session_.client.settings->causal_reads != config::causality::off && !tables_.is_empty() &&
+        (tracker.unit_may_commit() || !tracker.unit_is_open() || has_queued(session_.work()));
     if (affects_cache || affects_reads)
-        session.cluster().unfinished().keep(affects_cache ? std::move(cached) : nullptr, link);
+        session_.cluster().unfinished().keep(affects_cache ? std::move(cached_) : nullptr, link);
 }
 
-task<> announce_writes(session_state& session, const request_framing& framing, bool is_for_primary)
+task<> transaction_writes::announce(const request_framing& framing, bool is_for_primary)
 {
-    const auto found = co_await effects_of_request(session, framing);
+    const auto found = co_await effects_of_request(session_, framing);
     // If a standby rejects a supposed read as a write, the retry on the primary announces it.
     const bool only_lacks_facts = found.uncertainty != routing::uncertainty::none &&
                                   found.uncertainty <= routing::uncertainty::unresolved_name;
-    if (is_for_primary || !only_lacks_facts)
-        co_await announce(session.client, session.caching, found);
+    if (is_for_primary || !only_lacks_facts) co_await announce_effects(found);
 }
 
 task<shared_results::lookup_result>
-look_up_in_memcached(session_state& session, std::vector<std::string> tables, std::string item)
+transaction_writes::look_up_in_memcached(std::vector<std::string> tables, std::string item)
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
     runtime::awaited_value<shared_results::lookup_result> fetched{
-        session.home().loop, session.client.events, event_memcached};
-    session.cluster().cache->shared->lookup(std::move(tables), std::move(item), fetched.deliver());
-    co_await session.client.wait_until([&] { return fetched.is_there(); },
-                                       {.ends_at = interruption::none});
+        session_.home().loop, session_.client.events, event_memcached};
+    session_.cluster().cache->shared->lookup(std::move(tables), std::move(item), fetched.deliver());
+    co_await session_.client.wait_until([&] { return fetched.is_there(); },
+                                        {.ends_at = interruption::none});
     auto found = fetched.take();
     if (found.what != shared_results::lookup_result::kind::known) co_return found;
-    session.client.catalog().note_shared_version(found.versions.front());
-    session.work().request.has_checked_memcached = true;
-    session.effects.shared_cache.note_version(shared_version_in(found),
-                                              session.transaction.status() == 'I');
+    session_.client.catalog().note_shared_version(found.versions.front());
+    session_.work().request.has_checked_memcached = true;
+    if (session_.transaction.status() == 'I' || !shared_version_)
+        shared_version_ = shared_version_in(found);
     co_return found;
 }
 
-void suspend_results(const client& client, const routing::statement_effects& effects,
-                     pending_writes& guard)
+void transaction_writes::suspend_results(const routing::statement_effects& effects,
+                                         pending_writes& guard) const
 {
+    const auto& client = session_.client;
     for_each_written(client, effects, [&](std::string_view database, std::string_view table) {
         guard.suspend(client.cluster().cache->tables.of(database, table));
     });

@@ -1,4 +1,4 @@
-#include "core/session/cache/notified_writes.hpp"
+#include "core/session/writes/notified_writes.hpp"
 
 #include "core/cache/query_cache.hpp"
 #include "core/session/worker/cluster_context.hpp"
