@@ -17,7 +17,7 @@ CONFIG = stack("config", "text parameters load auth pgbouncer")
 RUNTIME = stack("core/runtime", "loop log control tls net")
 HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni discovery "
                  "orders failover")
-SESSION = [*stack("core/session", "request worker parts startup read analyze route writes replies failure "
+SESSION = [*stack("core/session", "request worker parts startup read analyze route replies failure "
                                   "checkout local send relay finish"), "core/session"]
 CORE = [*stack("core", "settings prepared commit statistics login links peers notify catalog cache"), *SESSION,
         *stack("core", "cluster options listen reload handover process"), "core"]

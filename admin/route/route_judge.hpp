@@ -3,7 +3,7 @@
 #include "admin/route/route_catalog.hpp"
 #include "admin/route/route_input.hpp"
 #include "config/parameters/settings.hpp"
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 #include "core/settings/own_settings.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "routing/rules/decision.hpp"

@@ -2,7 +2,7 @@
 
 #include "admin/show/console_tables.hpp"
 #include "core/process/operations.hpp"
-#include "core/session/worker/console_request.hpp"
+#include "core/session/worker/hosted_session.hpp"
 #include "protocol/writer.hpp"
 
 #include <string>

@@ -3,7 +3,7 @@
 #include "admin/show/result_table.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/cache/query_cache.hpp"
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 #include "core/statistics/node_counters.hpp"
 #include "core/statistics/pin_board.hpp"
 #include "ha/monitor/check_statistics.hpp"

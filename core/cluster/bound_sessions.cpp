@@ -1,7 +1,7 @@
 #include "core/cluster/bound_sessions.hpp"
 
 #include "config/text/text.hpp"
-#include "core/session/session_report.hpp"
+#include "core/session/client_session.hpp"
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>

@@ -5,7 +5,7 @@
 #include "core/catalog/catalog_service.hpp"
 #include "core/links/connection_budget.hpp"
 #include "core/runtime/log/log.hpp"
-#include "core/session/worker/unfinished_writes.hpp"
+#include "core/session/worker/cluster_context.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/discovery/discovery_io.hpp"
 

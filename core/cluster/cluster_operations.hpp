@@ -5,7 +5,6 @@
 #include "core/links/link_pool.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/runtime/control/executor.hpp"
-#include "core/session/worker/console_request.hpp"
 #include "core/session/worker/hosted_session.hpp"
 #include "core/statistics/census.hpp"
 #include "core/statistics/node_counters.hpp"

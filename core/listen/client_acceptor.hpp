@@ -5,7 +5,7 @@
 #include "core/runtime/loop/event_set.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/runtime/loop/watched_descriptor.hpp"
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 
 #include <list>
 #include <vector>

@@ -8,7 +8,7 @@
 #include "core/process/process_context.hpp"
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/loop/worker.hpp"
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 
 #include <functional>
 #include <memory>

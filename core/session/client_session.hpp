@@ -1,7 +1,10 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
+#include "core/session/parts/checkout.hpp"
+#include "core/session/parts/client.hpp"
 #include "core/session/parts/session_state.hpp"
+#include "core/statistics/census.hpp"
 
 #include <cstdint>
 #include <exception>
@@ -62,5 +65,35 @@ private:
 std::unique_ptr<hosted_session> make_client_session(session_home& home, std::uint64_t id,
                                                     runtime::descriptor socket,
                                                     std::string peer_host, int peer_port);
+
+// Runs the requests of a session through the stages.
+
+/// Starts the next work for a client that has logged in, usually a request: a Query, or extended
+/// messages up to a Sync, possibly in segments. The stages are read, analyze, route, answer locally
+/// or check out, send, relay and finish.
+///
+/// Returns an empty task if the session must wait for events, or if it sets `is_over`. Any other
+/// task returns false if the session is over.
+[[nodiscard, gnu::noinline]] runtime::task<bool> begin_work(session_state& session, bool& is_over);
+/// Handles the events that have woken an idle session.
+[[gnu::noinline]] void take_events(session_state& session, std::uint32_t events);
+
+// Handles what servers send while a session waits for its client.
+
+/// Handles notifications and closed connections. Returns false if the session is over.
+bool handle_idle_events(session_state& session);
+
+/// Serves a client of the PgBouncer-style admin console until it disconnects.
+runtime::task<> serve_console(client& client);
+
+/// Serves a replication client on the connection of its login, until either side closes.
+runtime::task<> serve_replication(client& client, checkout& checkout);
+
+/// The transient reasons that keep a session on a server. Any other reason names session state.
+inline constexpr std::string_view bound_by_transaction = "a transaction";
+inline constexpr std::string_view bound_by_statement = "a statement";
+
+/// Describes a session for SHOW and REST: its client, its activity, and what keeps it on a server.
+session_facts facts_of(const session_state& session);
 
 }  // namespace pgtorii::core

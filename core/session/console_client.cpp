@@ -1,16 +1,16 @@
-// Serves the PgBouncer-style admin console, a database that no server has. It passes commands to
-// the admin side, and accepts only simple queries, as PgBouncer does.
-
-#include "core/session/console_client.hpp"
+#include "core/session/client_session.hpp"
 
 #include "core/runtime/loop/awaited_value.hpp"
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 
 #include <fmt/format.h>
 
 #include <string>
+
+// Serves the PgBouncer-style admin console, a database that no server has. It passes commands to
+// the admin side, and accepts only simple queries, as PgBouncer does.
 
 namespace pgtorii::core {
 

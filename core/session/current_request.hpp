@@ -1,9 +1,9 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/request_result.hpp"
 #include "core/session/parts/session_state.hpp"
 #include "core/session/relay/relay.hpp"
+#include "core/session/request/session_work.hpp"
 
 #include <cstddef>
 #include <cstdint>

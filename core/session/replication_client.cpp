@@ -1,12 +1,12 @@
-// Passes a replication client's bytes to and from the primary unchanged.
+#include "core/session/client_session.hpp"
 
-#include "core/session/replication_client.hpp"
-
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 #include "protocol/startup.hpp"
 
 #include <algorithm>
 #include <vector>
+
+// Passes a replication client's bytes to and from the primary unchanged.
 
 namespace pgtorii::core {
 

@@ -1,12 +1,17 @@
 #include "core/session/analyze/analyze.hpp"
 
-#include "core/session/analyze/bound_settings.hpp"
+#include "core/base/ascii.hpp"
+#include "core/runtime/loop/awaited_value.hpp"
+#include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/parameter_types.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
+#include "routing/sql/lexer.hpp"
 
+#include <algorithm>
+#include <exception>
+#include <string>
 #include <utility>
 
 namespace pgtorii::core {
@@ -164,6 +169,21 @@ analyzed_request analyze_extended(session_state& session, const request_framing&
     return {analyzed_request::kind::single_statement, statement.text};
 }
 
+std::string_view find_long_statement(std::span<const std::byte> request)
+{
+    while (const auto header = protocol::peek_header(request)) {
+        if (header->total() > request.size()) break;
+        const auto body = request.subspan(protocol::frame_header::size, header->body_size());
+        request = request.subspan(header->total());
+        if (body.size() <= inline_analysis_bytes_max) continue;
+        const auto text = protocol::as_text(body);
+        if (header->type == 'Q') return text.substr(0, text.find('\0'));
+        if (header->type != 'P') continue;
+        if (const auto parse = protocol::read_parse(body)) return parse->query;
+    }
+    return {};
+}
+
 }  // namespace
 
 analyzed_request analyze_request(session_state& session, const request_framing& framing)
@@ -224,6 +244,199 @@ void require_statements_of_query(session_state& session)
     if (!sql) return;
     for (const auto& each : analyze(client, session.work(), *sql)->statements)
         require_named_statements(client, session.record, session.work(), each);
+}
+
+void release_long_statement(session_state& session)
+{
+    auto& record = session.record;
+    auto& work = session.work();
+    const auto unnamed = record.prepared.find({});
+    const auto runs_it = [&unnamed](const request_message& item) {
+        return item.type == 'E' && item.statement && item.statement->id == unnamed->id;
+    };
+    if (!unnamed || unnamed->text.size() <= inline_analysis_bytes_max ||
+        std::ranges::none_of(work.request.items, runs_it) ||
+        prepared_statements::total_size() <=
+            request_memory::statement_text_limit(*session.client.settings))
+        return;
+    record.prepared.remove(std::string{});
+    record.last_unnamed = nullptr;
+    work.request.items.clear();
+    work.names.clear();
+    work.judged = nullptr;
+    work.pending.clear();
+}
+
+runtime::task<std::shared_ptr<const routing::analyzed_text>>
+analyze_long_statement(client& client, std::size_t request_bytes)
+{
+    auto& home = client.home;
+    const auto sql = find_long_statement(client.input.bytes().first(request_bytes));
+    if (sql.empty()) co_return nullptr;
+    // A copy, because the session may end before the side thread does.
+    const auto text = std::make_shared<routing::analyzed_text>();
+    text->sql = sql;
+    runtime::awaited_value<routing::query_facts_ptr> facts{home.loop, client.events, event_login};
+    const bool is_taken = home.services.analyses.run(
+        [text, bounds = home.facts.bounds(), deliver = facts.deliver(),
+         is_wanted = facts.is_wanted()] {
+            try {
+                if (is_wanted()) deliver(routing::analyze(text->sql, bounds));
+            } catch (const std::exception&) {
+                deliver(nullptr);
+            }
+        },
+        std::to_string(home.loop.index()));
+    if (is_taken)
+        co_await client.wait_until([&] { return facts.is_there(); },
+                                   {.ends_at = interruption::cancel});
+    if (facts.is_there()) text->facts = facts.take();
+    if (!text->facts) co_return nullptr;
+    home.facts.borrow(text);
+    co_return text;
+}
+
+request_outline::entry request_outline::analyze(std::string_view sql) const
+{
+    if (sql.size() > inline_analysis_bytes_max)
+        return {.facts = client_.home.facts.find_borrowed(sql), .long_text = sql};
+    return {client_.home.facts.find_or_analyze(sql, client_.text_rules)};
+}
+
+request_outline::entry request_outline::statement_named(std::string_view name) const
+{
+    if (const auto parsed = statements_.find(name); parsed != statements_.end())
+        return parsed->second;
+    const auto known = record_.prepared.find(std::string{name});
+    return {known ? facts_run_by(*known) : nullptr};
+}
+
+std::optional<request_outline::entry> request_outline::next()
+{
+    while (!has_ended_) {
+        const auto message = protocol::whole_message(messages_.subspan(offset_));
+        if (!message) break;
+        offset_ += message->whole.size();
+        has_ended_ = message->type == 'S' || message->type == 'Q' || message->type == 'F';
+        switch (message->type) {
+        case 'F': return entry{};
+        case 'Q': {
+            const auto text = protocol::as_text(message->body);
+            return analyze(text.substr(0, text.find('\0')));
+        }
+        case 'P': {
+            const auto parse = protocol::read_parse(message->body);
+            auto found = parse ? analyze(parse->query) : entry{};
+            if (parse) statements_[significant_part(parse->statement)] = found;
+            found.is_executed = false;
+            return found;
+        }
+        case 'B': {
+            const auto bind = protocol::read_bind_names(message->body);
+            auto found = bind ? statement_named(significant_part(bind->statement)) : entry{};
+            if (bind) portals_[significant_part(bind->portal)] = found;
+            found.is_executed = false;
+            return found;
+        }
+        case 'E': {
+            const auto execute = protocol::read_execute(message->body);
+            return execute ? portals_[significant_part(execute->portal)] : entry{};
+        }
+        default: break;
+        }
+    }
+    return std::nullopt;
+}
+
+std::optional<request_outline::entry> request_outline::next_executed()
+{
+    auto found = next();
+    while (found && !found->is_executed) found = next();
+    return found;
+}
+
+std::span<const std::byte> skip_closes(std::span<const std::byte> messages)
+{
+    while (const auto message = protocol::whole_message(messages)) {
+        if (message->type != 'C') break;
+        messages = messages.subspan(message->whole.size());
+    }
+    return messages;
+}
+
+bool is_close_before_query(std::span<const std::byte> messages, const request_framing& framing)
+{
+    if (framing.has_end || framing.bytes == 0) return false;
+    const auto rest = skip_closes(messages);
+    const auto next = protocol::peek_header(rest);
+    return messages.size() - rest.size() == framing.bytes && next && next->type == 'Q';
+}
+
+std::optional<sole_statement> sole_statement_of(std::span<const std::byte> input,
+                                                const session_work& work,
+                                                const request_framing& framing)
+{
+    constexpr auto header_bytes = protocol::frame_header::size;
+    if (!framing.is_whole || !framing.has_end || !work.request.facts ||
+        work.request.facts->is_multi())
+        return std::nullopt;
+    const auto bytes = input.first(framing.bytes);
+    if (framing.type == request_framing::kind::query) {
+        const auto text = protocol::as_text(bytes.subspan(header_bytes));
+        if (text.empty() || text.find('\0') != text.size() - 1) return std::nullopt;
+        return sole_statement{work.request.facts, text.substr(0, text.size() - 1),
+                              work.request.facts->first().assignments};
+    }
+    auto next = work.request.items.begin();
+    const auto take = [&](char type) -> const request_message* {
+        const bool fits =
+            next != work.request.items.end() && next->type == type && !next->is_broken &&
+            !next->extra().conflict &&
+            (type == 'P' || type == 'S' || (next->names_portal && next->name.empty()));
+        return fits ? &*next++ : nullptr;
+    };
+    const auto* const parse = take('P');
+    const auto* const bind = take('B');
+    take('D');
+    if (!bind || !take('E') || !take('S') || (parse && parse->statement != bind->statement))
+        return std::nullopt;
+    const auto& run = bind->bound_statement();
+    if (!run || !run->facts || run->is_sql) return std::nullopt;
+    const auto values =
+        protocol::read_bind(bytes.subspan(bind->offset + header_bytes, bind->total - header_bytes));
+    if (!values) return std::nullopt;
+    return sole_statement{run->facts, run->text, run->assignments(),
+                          values->parameter_count > 0 || !run->declared_types.empty()};
+}
+
+bool is_certain_to_succeed(const sole_statement& statement)
+{
+    return !statement.has_parameters && std::ranges::none_of(statement.sql, routing::is_high);
+}
+
+std::string_view tag_of_begin(const sole_statement& begin)
+{
+    const bool is_start = equals_ignoring_case(routing::lexer{begin.sql}.next().text, "start");
+    return is_start ? "START TRANSACTION" : "BEGIN";
+}
+
+void add_completion(session_state& session, std::string_view tag)
+{
+    auto& work = session.work();
+    auto& out = session.home().replies;
+    if (work.request.items.empty()) drop_unnamed_objects(session.record, work);
+    for (const auto& item : work.request.items) {
+        if (item.type == 'P') {
+            session.record.prepared.add(item.statement);
+            out.parse_complete();
+        } else if (item.type == 'B') {
+            out.bind_complete();
+        } else if (item.type == 'D') {
+            out.head('n', sizeof(std::uint32_t));  // NoData
+        }
+    }
+    work.portals.clear();
+    out.command_complete(tag);
 }
 
 }  // namespace pgtorii::core

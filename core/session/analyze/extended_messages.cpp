@@ -1,13 +1,19 @@
 #include "core/session/analyze/extended_messages.hpp"
 
 #include "core/runtime/log/log_text.hpp"
-#include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/parameter_types.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/set_config.hpp"
 
+#include <algorithm>
+#include <memory>
 #include <utility>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -57,6 +63,17 @@ void look_up_names(const client& client, session_record& record, session_work& w
             item.make_extra().cached_arguments = opened->cached_arguments;
         item.is_lost_portal = !opened && item.name.empty();
     }
+}
+
+bool binds_unnamed_with_text(std::span<const std::byte> bind)
+{
+    protocol::byte_reader in{bind};
+    in.string();  // the portal
+    if (!in.string().empty()) return false;
+    for (auto formats = in.uint16(); formats > 0 && !in.error(); --formats) {
+        if (in.uint16() != 0) return false;
+    }
+    return !in.error();
 }
 
 }  // namespace
@@ -254,6 +271,86 @@ const prepared_statement* required_statement(const request_message& item)
 const std::string& required_statement_name(const request_message& item)
 {
     return item.type == 'P' ? item.extra().conflict->name : item.statement->link_name();
+}
+
+prepared_ptr bind_settings(const prepared_statement& statement, std::span<const std::byte> bind,
+                           bool is_ascii_safe_encoding)
+{
+    const auto& facts = *statement.facts;
+    const auto& types = statement.declared_types;
+    const auto parameters = protocol::read_bind_parameters(bind);
+    std::vector<routing::bound_value> values;
+    values.reserve(parameters.size());
+    bool can_quote = true;
+    for (const auto& each : parameters) {
+        const auto type = values.size() < types.size() ? types[values.size()] : 0;
+        values.push_back({.bytes = each.bytes, .is_binary = each.is_binary, .type = type});
+        // In SJIS and similar encodings, a byte of a character may look like a backslash.
+        can_quote = can_quote && (is_ascii_safe_encoding ||
+                                  std::ranges::none_of(each.bytes.value_or(""), routing::is_high));
+    }
+
+    const auto& calls = facts.first().set_config_calls;
+    std::vector<routing::assignment> assignments;
+    if (facts.if_assigned && can_quote) assignments = routing::assignments_of(calls, values);
+    auto bound = std::make_shared<prepared_statement>(statement);
+    if (!assignments.empty()) {
+        bound->facts = facts.if_assigned;
+        bound->bound_assignments = std::move(assignments);
+        return bound;
+    }
+    const auto is_local = [&values](const auto& call) { return routing::is_local(call, values); };
+    auto computed = routing::computed_custom_names(calls, values);
+    const auto& variant = computed.are_all && can_quote ? facts.if_named : facts.if_local;
+    if (variant && std::ranges::all_of(calls, is_local)) bound->facts = variant;
+    bound->bound_names = std::move(computed.names);
+    return bound->facts == statement.facts && bound->bound_names.empty() ? nullptr : bound;
+}
+
+bool needs_internal_describe(const request_message& item, std::span<const std::byte> following)
+{
+    if (item.type != 'P' || !item.statement || !item.statement->infers_types) return false;
+    if (item.extra().conflict) return false;
+    const auto next = protocol::whole_message(following);
+    if (!next) return true;
+    const auto& name = item.statement->name;
+    // Drivers run a one-off statement unnamed and with text parameters. Add no Describe to that.
+    if (next->type == 'B') return !name.empty() || !binds_unnamed_with_text(next->body);
+    if (next->type != 'D') return true;
+    const auto described = protocol::read_describe(next->body);
+    return !described || described->kind != 'S' || described->name != name;
+}
+
+void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,
+                       std::span<const std::byte> body)
+{
+    if (!statement || !statement->infers_types) return;
+    statement->inferred.on_bind(body.subspan(names.portal.size() + names.statement.size() + 2),
+                                statement->declared_types);
+}
+
+void learn_parameter_types(const client& client, const prepared_statement& statement,
+                           std::span<const std::byte> description)
+{
+    if (!statement.infers_types) return;
+    const bool have_same_oids =
+        client.settings->backend_clustering_mode != config::clustering_mode::logical_replication;
+    statement.inferred.learn(description, statement.declared_types, have_same_oids);
+}
+
+void on_parameter_description(session_state& session, server_link& link,
+                              const protocol::step& reply, std::span<const std::byte> description)
+{
+    const auto described =
+        session.work().pending.find(reply, protocol::expected_kind::describe_statement);
+    if (!described || !described->infers_types) return;
+    const auto& statement = *described;
+    learn_parameter_types(session.client, statement, description);
+    // A description of many thousands of parameters is streamed, so its types are not recorded.
+    if (!statement.inferred.are_known()) pin(session, "a long statement");
+    const auto entry = link.statements.find(statement.link_name());
+    if (entry != link.statements.end() && entry->second.id == statement.id)
+        entry->second.types = statement.inferred.hash();
 }
 
 }  // namespace pgtorii::core

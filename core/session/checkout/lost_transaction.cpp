@@ -1,17 +1,14 @@
-#include "core/session/checkout/lost_transaction.hpp"
+#include "core/session/checkout/check_out.hpp"
 
+#include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/sole_statement.hpp"
-#include "core/session/checkout/connection_search.hpp"
-#include "core/session/failure/connection_loss.hpp"
-#include "core/session/failure/failed_request.hpp"
-#include "core/session/parts/connections.hpp"
+#include "core/session/failure/recovery.hpp"
+#include "core/session/failure/refusal.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/replies/forwarding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/loss.hpp"
-#include "core/session/replies/transaction_replay.hpp"
 #include "core/session/route/route.hpp"
-#include "core/session/route/router.hpp"
 
 #include <algorithm>
 
@@ -112,8 +109,8 @@ bool answer_without_server(session_state& session, const request_framing& framin
     return true;
 }
 
-}  // namespace
-
+/// Reports the loss of a transaction that has been replaced already, if the request is a Query that
+/// would go on after its COMMIT. Returns true if the request has been answered.
 bool refuse_work_after_commit(session_state& session, request_framing& framing)
 {
     auto& client = session.client;
@@ -128,6 +125,8 @@ bool refuse_work_after_commit(session_state& session, request_framing& framing)
     return true;
 }
 
+/// Opens a failed transaction on the current primary, so that PostgreSQL gives the proper answers.
+/// Returns true if the request may go there, and false if it has been answered.
 task<bool> replace_lost_transaction(session_state& session, request_framing& framing)
 {
     auto& client = session.client;
@@ -165,6 +164,8 @@ task<bool> replace_lost_transaction(session_state& session, request_framing& fra
     co_return false;
 }
 
+/// Moves a read-only transaction that has lost its server to the primary, before a request is
+/// routed. For a ROLLBACK, gives it up instead. Returns false if the request has been answered.
 task<bool> move_before_request(session_state& session, request_framing& framing)
 {
     (void)analyze_and_route(session, framing);
@@ -177,6 +178,27 @@ task<bool> move_before_request(session_state& session, request_framing& framing)
     session.client.send_refusal();
     if (!session.client.is_over()) skip_request(session, framing);
     co_return false;
+}
+
+}  // namespace
+
+task<request_outcome> hold_request(session_state& session, request_framing& framing)
+{
+    if (session.transaction.status() == 'I' && session.checkout.is_blocked_by_pause()) {
+        co_await session.checkout.wait_for_resume();
+        if (session.client.wants_cancel) (void)analyze_and_route(session, framing);
+        const auto outcome = co_await fail_if_canceled(session, framing);
+        if (outcome != request_outcome::pending) co_return outcome;
+    }
+    if (session.transaction.is_displaced() && !co_await move_before_request(session, framing))
+        co_return unless_session_ended(session, request_outcome::refused);
+    if (session.transaction.is_lost()) {
+        if (co_await replace_lost_transaction(session, framing)) co_return request_outcome::pending;
+    } else if (!session.transaction.has_unreported_loss() ||
+               !refuse_work_after_commit(session, framing)) {
+        co_return request_outcome::pending;
+    }
+    co_return unless_session_ended(session, request_outcome::refused);
 }
 
 }  // namespace pgtorii::core

@@ -1,10 +1,10 @@
-#include "core/session/checkout/release.hpp"
+#include "core/session/checkout/check_out.hpp"
 
 #include "core/session/checkout/custom_setting_names.hpp"
-#include "core/session/parts/connections.hpp"
+#include "core/session/parts/client.hpp"
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
-#include "core/session/parts/statement_log.hpp"
+#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/replies.hpp"
 

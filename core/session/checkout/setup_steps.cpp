@@ -1,21 +1,25 @@
 #include "core/session/checkout/setup_steps.hpp"
 
+#include "core/base/sql_text.hpp"
+#include "core/catalog/database_catalog.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
-#include "core/session/checkout/earlier_snapshot.hpp"
-#include "core/session/checkout/outdated_plans.hpp"
-#include "core/session/checkout/state_replay.hpp"
-#include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/statement_replay.hpp"
-#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/replies.hpp"
-#include "core/session/replies/transaction_replay.hpp"
+#include "protocol/writer.hpp"
+#include "routing/effects/statement_effects.hpp"
+#include "routing/sql/builtin_names.hpp"
 
 #include <algorithm>
 #include <array>
+#include <cstdint>
+#include <initializer_list>
+#include <string_view>
 #include <utility>
 
 namespace pgtorii::core {
@@ -99,6 +103,26 @@ bool must_take_snapshot(session_state& session)
            needs_earlier_snapshot(session.record, session.transaction, *work.request.facts);
 }
 
+constexpr std::string_view isolation_query = "SHOW default_transaction_isolation";
+
+link_isolation isolation_named(std::string_view level)
+{
+    if (level == "serializable") return link_isolation::serializable;
+    return level == "repeatable read" ? link_isolation::repeatable_read
+                                      : link_isolation::read_committed;
+}
+
+/// Queries a standby's default isolation level, once for each connection and set of settings.
+/// Returns false if the query fails.
+task<bool> learn_isolation(session_state& session, server_link& link)
+{
+    if (link.isolation != link_isolation::unknown) co_return true;
+    if (link.residue.has(residue::read_transaction)) co_return true;
+    const auto level = co_await run_internal(session, link, isolation_query);
+    if (level) link.isolation = isolation_named(level.value());
+    co_return level.has_succeeded;
+}
+
 task<bool> join_standby(session_state& session, server_link& link)
 {
     if (!co_await learn_isolation(session, link) || link.is_broken()) co_return false;
@@ -123,6 +147,34 @@ std::vector<std::string> visible_statements(session_state& session, server_link&
     if (!session.work().request.facts) return {};
     return foreign_statements(session.record, session.checkout, session.work(), link,
                               *session.work().request.facts);
+}
+
+/// Returns true if the standby is known to have replayed the DDL. That is tracked only with causal
+/// reads or the query cache.
+bool has_replayed_ddl(const client& client, server_link& link, clock::time_point hidden_at)
+{
+    if (!client.cluster().cache && client.settings->causal_reads == config::causality::off)
+        return false;
+    auto& board = client.cluster().causal;
+    const auto ticket = link.plan_age.ticket(hidden_at, [&board] { return board.request(); });
+    if (board.has_replayed(link.node(), ticket)) return true;
+    board.want();
+    return false;
+}
+
+/// Returns true if the plans of an idle connection must be discarded before the current request.
+bool must_discard_plans(const session_state& session, server_link& link)
+{
+    const auto hidden_at = session.client.catalog().name_hidden_at();
+    const bool is_standby = !session.is_main(link);
+    if (link.plan_age.is_current(hidden_at, is_standby)) [[likely]]
+        return false;
+    // DISCARD takes a snapshot, so it must not precede SET TRANSACTION or LOCK.
+    const bool is_allowed =
+        link.status == 'I' || (link.status == 'T' && session.work().request.facts &&
+                               routing::needs_catalog(*session.work().request.facts));
+    return is_allowed && (link.plan_age.is_discard_due(hidden_at, clock::now()) ||
+                          has_replayed_ddl(session.client, link, hidden_at));
 }
 
 [[gnu::always_inline]] inline due when_due(setup_step step, session_state& session,
@@ -195,6 +247,20 @@ bool blocks_pipeline(setup_step step, session_state& session, server_link& link)
     }
 }
 
+/// Returns false if the connection is lost.
+runtime::task<bool> discard_outdated_plans(session_state& session, server_link& link)
+{
+    const auto now = clock::now();
+    const bool has_ddl =
+        session.is_main(link) ||
+        has_replayed_ddl(session.client, link, session.client.catalog().name_hidden_at());
+    internal_messages{session.home(), link}.run("DISCARD PLANS").sync().send();
+    if (!co_await finish_internal(session, link)) co_return false;
+    link.note_plans_discarded();
+    link.plan_age.note_no_plans(now, has_ddl);
+    co_return true;
+}
+
 /// Returns false if the step fails.
 task<bool> run_step(setup_step step, session_state& session, server_link& link)
 {
@@ -241,6 +307,132 @@ bool has_step_due(session_state& session, server_link& link, due from,
                   std::index_sequence<Index...> /*all*/)
 {
     return ((when_due(all_steps[Index], session, link) >= from) || ...);
+}
+
+/// Returns true if the connection will have another application_name than the client.
+bool lacks_application_name_after(const client& client, const server_link& link,
+                                  const std::vector<std::string>& statements)
+{
+    const bool resets = std::ranges::any_of(statements, [](std::string_view each) {
+        return each == "RESET ALL" || each == "DISCARD ALL";
+    });
+    if (!resets) return lacks_application_name(client, link);
+    return std::ranges::any_of(link.parameters, [&client](const auto& at_login) {
+        return at_login.first == "application_name" && at_login.second != client.application_name();
+    });
+}
+
+/// Runs the statements and the rest of the session's setup in one round trip. Each is a Query of
+/// its own, because it may change how the server reads the next.
+task<bool> replay_in_one_batch(session_state& session, server_link& link,
+                               const std::vector<std::string>& statements)
+{
+    auto& home = session.home();
+    const auto& names = session.record.custom_names;
+    const bool is_idle = link.status == 'I';
+    const auto defining = is_idle ? link.custom_names.statement_for(names) : std::string{};
+    const bool asks_isolation =
+        is_idle && link.isolation == link_isolation::unknown && !session.is_main(link);
+    {
+        const server_link::scoped_cork cork{link};
+        for (const auto& each : statements) send_internal_query(home, link, each);
+        if (lacks_application_name_after(session.client, link, statements))
+            send_internal_query(home, link, application_name_sql(session.client));
+        if (!defining.empty()) send_internal_query(home, link, defining);
+        if (asks_isolation) send_internal_query(home, link, isolation_query);
+    }
+    const auto result = co_await finish_internal(session, link);
+    if (!defining.empty()) link.custom_names.add_known(names);
+    if (result && asks_isolation) link.isolation = isolation_named(result.value());
+    co_return result.has_succeeded;
+}
+
+/// After a failure, starts from the defaults and awaits each statement, to find the one that the
+/// server refuses. There is none if the cause was a setting of the previous session.
+task<bool> replay_one_by_one(session_state& session, server_link& link, bool discards_all)
+{
+    auto& settings = session.record.settings;
+    link.settings = session_settings::with_unknown(link.settings);
+    // The reset would destroy state that is not recorded.
+    if (link.is_broken() || link.status != 'I' || !settings.is_certain() ||
+        link.residue.has(residue::unknown_state))
+        co_return false;
+    link.settings_version = server_link::unknown_version;
+    auto statements = session_settings::statements_between(link.settings, settings.link_settings());
+    statements.emplace(statements.begin(), discards_all ? "DISCARD ALL" : "DISCARD PLANS");
+    for (const auto& each : statements) {
+        if (co_await run_internal(session, link, each)) continue;
+        session.work().internal.note_refused_setting(each);
+        co_return false;
+    }
+    co_return true;
+}
+
+/// Queues the reset as a transaction of its own.
+void queue_separate_reset(server_link& link, internal_messages& out)
+{
+    for (const std::string_view sql :
+         {"BEGIN", "RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL", "COMMIT"})
+        out.parse({}, sql).bind({}, {}).execute({});
+    out.close_statement({});
+    link.statements.erase(std::string{});
+    link.may_have_odd_settings = false;
+}
+
+/// Queues the reset as the start of the request's transaction.
+void queue_prepared_reset(server_link& link, internal_messages& out)
+{
+    for (const auto& [name, sql] : reset_statements()) {
+        if (auto& entry = link.statements[name]; entry.id != catalog_statement) {
+            out.close_statement(name).parse(name, sql);
+            entry = {.id = catalog_statement};
+        }
+        out.bind({}, name).execute({});
+    }
+}
+
+/// Returns true if the request could notice the prepared statements of the reset.
+bool may_notice_reset_statements(const session_record& record,
+                                 const routing::statement_facts& statement)
+{
+    return statement.effects_unknown || statement.lists_statements || statement.runs_texts ||
+           std::ranges::any_of(reset_statements(), [&record](const auto& each) {
+               return record.prepared.find(each.name) != nullptr;
+           });
+}
+
+/// Returns true if the reset may be part of the request's transaction, which costs far less. Only
+/// an error then undoes it, and nothing must read the session's state from the server afterwards.
+bool may_reset_in_transaction(session_state& session, const server_link& link)
+{
+    using routing::statement_effects;
+    const auto& facts = session.work().request.facts;
+    if (link.may_have_odd_settings || session.transaction.status() != 'I' || !facts ||
+        facts->is_multi() || session.effects.facts_may_be_stale())
+        return false;
+    const auto& statement = facts->first();
+    return (statement.kind == routing::statement_kind::select || routing::writes_rows(statement)) &&
+           !may_notice_reset_statements(session.record, statement) &&
+           !possible_effects(session, facts, session.is_main(link))
+                .leaves(~unsigned{statement_effects::sequence_values});
+}
+
+/// Returns true for one statement before which pgtorii sends no Sync of its own.
+bool is_plain_query(const routing::query_facts& facts)
+{
+    return facts.is_self_contained ||
+           (!facts.is_multi() && facts.first().kind == routing::statement_kind::select &&
+            !facts.uses_process_ids && facts.first().executed.empty());
+}
+
+/// Returns true if RESET ALL gives the connection the client's application_name.
+bool keeps_application_name(const client& client, const server_link& link)
+{
+    return link.application_name == client.application_name() &&
+           std::ranges::none_of(link.parameters, [&link](const auto& at_login) {
+               return at_login.first == "application_name" &&
+                      at_login.second != link.application_name;
+           });
 }
 
 }  // namespace
@@ -302,6 +494,77 @@ task<connection_readiness> replay_state(session_state& session, server_link& lin
     }
     const bool is_usable = session.is_main(link) || (!link.is_broken() && link.ledger.is_idle());
     co_return is_usable ? connection_readiness::ready : connection_readiness::lost;
+}
+
+std::string application_name_sql(const client& client)
+{
+    return "SET application_name TO " + quote_literal(client.application_name());
+}
+
+task<bool> replay_settings(session_state& session, server_link& link)
+{
+    auto& record = session.record;
+    const auto wanted = record.settings.version();
+    const auto settings = record.settings.link_settings();
+    const bool needs_full_comparison =
+        link.settings_version == server_link::unknown_version ||
+        (record.settings.is_certain() && !record.settings.is_in_order());
+    auto statements = needs_full_comparison
+                          ? session_settings::statements_between(link.settings, settings)
+                          : record.settings.statements_after(link.settings_version);
+    if (link.residue.has(residue::foreign_plans) &&
+        (statements.empty() || statements.back() != "DISCARD PLANS"))
+        statements.emplace_back("DISCARD PLANS");
+    if (statements.empty()) {
+        link.settings_version = wanted;
+        link.settings = settings;
+        co_return true;
+    }
+    const bool discards_plans = statements.back() == "DISCARD PLANS";
+    const bool discards_all = statements.front() == "DISCARD ALL";
+    if (!needs_full_comparison ||
+        !session_settings::have_same_characteristics(link.settings, settings))
+        link.isolation = link_isolation::unknown;
+    bool is_replayed = co_await replay_in_one_batch(session, link, statements);
+    if (!is_replayed) is_replayed = co_await replay_one_by_one(session, link, discards_all);
+    if (!is_replayed) co_return false;
+    if (discards_all) link.statements.clear();
+    if (discards_plans) link.note_plans_discarded();
+    link.settings_version = wanted;
+    link.settings = settings;
+    co_return true;
+}
+
+bool may_reset_inline(session_state& session, const request_framing& framing,
+                      const server_link& link)
+{
+    if (link.settings_version != server_link::unknown_version) return false;
+    const auto& work = session.work();
+    const bool is_single = framing.type == request_framing::kind::query
+                               ? is_plain_query(*work.request.facts)
+                               : work.request.is_single_statement;
+    auto& settings = session.record.settings;
+    return is_single && framing.is_whole && link.status == 'I' &&
+           !session.transaction.is_in_request() && !link.residue.has(residue::foreign_plans) &&
+           settings.is_certain() && !settings.has_uncommitted() &&
+           session_settings::are_equal(settings.link_settings(), {}) &&
+           session_settings::is_only_unknown(link.settings) &&
+           keeps_application_name(session.client, link);
+}
+
+void queue_reset(session_state& session, server_link& link)
+{
+    const bool is_in_transaction = may_reset_in_transaction(session, link);
+    internal_messages out{session.home(), link, consumer::prelude};
+    if (is_in_transaction)
+        queue_prepared_reset(link, out);
+    else
+        queue_separate_reset(link, out);
+    out.queue();
+    link.settings = nullptr;
+    link.settings_version = session.record.settings.version();
+    session.work().progress.has_sent_reset = true;
+    session.work().progress.is_reset_undoable = is_in_transaction;
 }
 
 }  // namespace pgtorii::core

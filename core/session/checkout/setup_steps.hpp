@@ -1,9 +1,13 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
+#include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/statement_replay.hpp"
 #include "core/session/parts/session_state.hpp"
 
+#include <array>
 #include <cstdint>
+#include <string>
 
 // Decides what a server connection lacks for the current request, and provides it. All answers come
 // from one list of steps.
@@ -25,5 +29,49 @@ enum class connection_readiness : std::uint8_t { ready, not_shareable, lost };
 
 /// Waits for outstanding replies on `link`, and then runs the steps that are due.
 runtime::task<connection_readiness> replay_state(session_state& session, server_link& link);
+
+/// A query that completes the session's record of its state. It runs before the next request once
+/// no transaction is open, which an error would abort.
+struct follow_up {
+    bool (*is_due)(const session_state&);
+    runtime::task<bool> (*run)(session_state&);
+    /// Any request may depend on it, so none is sent ahead meanwhile.
+    bool stops_pipeline;
+};
+
+inline constexpr std::array follow_ups{
+    follow_up{[](const session_state& session) { return session.effects.has_unconfirmed_names(); },
+              confirm_names, true},
+    follow_up{
+        [](const session_state& session) { return session.record.prepared.has_undescribed(); },
+        describe_sql_statements, false},
+};
+
+// Replays a session's settings on a server connection.
+
+/// Returns true if the server's application_name differs from the client's.
+inline bool lacks_application_name(const client& client, const server_link& link)
+{
+    return link.status != 'E' && link.application_name != client.application_name();
+}
+/// Returns the statement that sets the client's application_name.
+std::string application_name_sql(const client& client);
+/// Replays the session's settings. Must complete before any message of the client is sent.
+runtime::task<bool> replay_settings(session_state& session, server_link& link);
+
+// Discards a connection's cached plans after a new object has hidden one of the same name. Such a
+// plan would use other objects than pgtorii's analysis assumes, and than a new session would.
+
+// A connection on which another client has run user code is reset before its next use. For a
+// session without settings, the reset goes with the request, which saves a round trip.
+
+/// Returns true if the connection lacks nothing of the session's settings but a reset, and that may
+/// be sent with this request.
+bool may_reset_inline(session_state& session, const request_framing& framing,
+                      const server_link& link);
+
+/// Queues the reset. It has no Sync, so after an error the server skips the request, and the
+/// connection counts as lost. Nothing but the request may follow until the replies have come.
+void queue_reset(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

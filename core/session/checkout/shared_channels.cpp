@@ -1,10 +1,10 @@
 #include "core/session/parts/shared_channels.hpp"
 
 #include "core/notify/notification_hub.hpp"
-#include "core/session/parts/connections.hpp"
+#include "core/session/parts/causal_reads.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "core/session/route/router.hpp"
-#include "core/session/writes/notified_writes.hpp"
+#include "core/session/route/route.hpp"
 #include "routing/effects/statement_effects.hpp"
 
 #include <fmt/format.h>

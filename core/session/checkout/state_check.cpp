@@ -1,16 +1,22 @@
 #include "core/session/checkout/state_check.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "core/base/time_limits.hpp"
+#include "core/runtime/loop/task.hpp"
+#include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
+#include "core/session/analyze/possible_effects.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/setup_steps.hpp"
-#include "core/session/checkout/state_replay.hpp"
-#include "core/session/checkout/statement_check.hpp"
-#include "core/session/parts/connections.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "core/session/route/router.hpp"
+#include "core/session/route/route.hpp"
+#include "core/settings/setting_kinds.hpp"
 #include "core/settings/settings_check.hpp"
 #include "routing/catalog/catalog_rows.hpp"
+#include "routing/catalog/queries.hpp"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -227,6 +233,47 @@ enum class check_result : std::uint8_t {
     state,     ///< Unrecorded settings, temporary tables or prepared statements.
     no_answer,
 };
+
+/// Returns an SQL test that the server still has this statement. It looks for a substring, because
+/// the server shows the whole Query that contained the PREPARE.
+std::string is_unchanged_sql(const prepared_statement& statement)
+{
+    constexpr std::size_t compared_bytes_max = 8192;
+    const bool is_comparable =
+        statement.text.size() <= compared_bytes_max && is_ascii_sql(statement.text);
+    return fmt::format(
+        "EXISTS (SELECT FROM s WHERE name OPERATOR(pg_catalog.=) {} AND (NOT from_sql OR "
+        "pg_catalog.strpos(pg_catalog.concat(statement, ';'), {}) OPERATOR(pg_catalog.>) 0))",
+        quote_literal(statement.name), quote_literal(is_comparable ? statement.text + ';' : ";"));
+}
+
+/// Forgets the statements created by PREPARE that dynamic SQL has deallocated or replaced on
+/// `link`. A replacement is then unrecorded state. Returns false if the query fails.
+runtime::task<bool> check_sql_statements(session_state& session, server_link& link)
+{
+    constexpr std::size_t checked_count_max = 100;  // PostgreSQL's limit on function arguments
+    std::vector<std::string> names;
+    std::string tests;
+    session.record.prepared.for_each_named([&](const prepared_ptr& each) {
+        if (!each->is_sql || !is_ascii_sql(each->name) || names.size() == checked_count_max) return;
+        const auto entry = link.statements.find(each->name);
+        if (entry == link.statements.end() || entry->second.id != each->id) return;
+        tests.append(names.empty() ? "" : ", ").append(is_unchanged_sql(*each));
+        names.push_back(each->name);
+    });
+    if (names.empty()) co_return true;
+    const auto sql =
+        "WITH s AS (SELECT * FROM pg_catalog.pg_prepared_statement()) SELECT pg_catalog.concat(" +
+        tests + ')';
+    const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
+    const auto answer = result.value();  // t or f for each name
+    if (!result || answer.size() != names.size()) co_return false;
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        if (answer[i] == 'f')
+            forget_statements(session.record, session.checkout, session.work(), link, names[i]);
+    }
+    co_return true;
+}
 
 /// Checks a connection for all kinds of state, and clears residue::unknown_state if it can. The
 /// recorded settings must have been replayed there.
@@ -501,6 +548,30 @@ task<> check_state_for_request(session_state& session, const request_route& rout
         co_await check_primary(session, *checkout.main_connection());
     show_read_pin(session);
     confirm_recorded_state(session);
+}
+
+runtime::task<> rule_out_implicit_state(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    const auto& checkout = session.checkout;
+    if (checkout.shares_connections() || checkout.links.size() > 1 ||
+        client.settings->pin_unknown_functions == config::unknown_function_policy::trust ||
+        client.catalog().has_no_implicit_state_since(session.pinning.last_request_at()) ||
+        needs_effect_analysis(client, checkout))
+        co_return;
+    const auto began = clock::now();
+    const auto code = co_await run_internal(session, link, routing::queries::implicit_state,
+                                            query_purpose::state_check);
+    if (link.is_broken() || client.is_over()) co_return;
+
+    if (code && code.value().empty()) co_return client.catalog().note_no_implicit_state(began);
+    client.end_session(
+        {.sqlstate = "57P01",
+         .message = "terminating connection because its server connection was replaced",
+         .detail =
+             code
+                 ? fmt::format("The code of {} may have left session state there.", code.value())
+                 : "Could not find out whether a trigger or a view has left session state there."});
 }
 
 }  // namespace pgtorii::core

@@ -38,4 +38,11 @@ runtime::task<> check_standby_state(session_state& session);
 /// unrecorded state, only the primary can answer reads.
 runtime::task<> check_state_for_request(session_state& session, const request_route& route);
 
+// Session pooling with one server, or without load balancing, looks nothing up in the catalog. It
+// then cannot know that a trigger or a view has left session state. The catalog is asked only when
+// a session has outlived its connection.
+
+/// Ends a session that has just got another connection, unless its database has no such code.
+runtime::task<> rule_out_implicit_state(session_state& session, server_link& link);
+
 }  // namespace pgtorii::core

@@ -1,11 +1,10 @@
-#include "core/session/checkout/statement_preparation.hpp"
+#include "core/session/checkout/statement_replay.hpp"
 
 #include "core/base/sql_text.hpp"
-#include "core/session/analyze/parameter_types.hpp"
-#include "core/session/checkout/statement_replay.hpp"
-#include "core/session/failure/connection_loss.hpp"
-#include "core/session/parts/connections.hpp"
+#include "core/session/analyze/extended_messages.hpp"
+#include "core/session/failure/recovery.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/loss.hpp"
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/runtime/loop/task.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/session_state.hpp"
 
@@ -46,5 +47,44 @@ void close_dropped_statements(session_home& home, const session_record& record, 
                               bool needs_sync);
 /// Prepares `link` so that the message behaves as on a dedicated connection.
 void prepare_for_message(session_state& session, server_link& link, const request_message& item);
+
+// Prepares statements on a server connection before a request is sent, and waits for the result.
+
+/// Prepares the statements that a Query names and `link` lacks. Returns false if the one to run
+/// cannot be prepared (its table is gone); the client then has PostgreSQL's error.
+runtime::task<bool> replay_statements(session_state& session, server_link& link);
+/// Learns the parameter types of the statements that PREPARE has created. Requires that no
+/// transaction is open, which an error of the Describe would abort. Always returns true.
+runtime::task<bool> describe_sql_statements(session_state& session);
+/// Returns true if the client relies on an earlier description of a result, unverified on `link`.
+bool must_check_result_type(session_state& session, const request_framing& framing,
+                            server_link& link);
+/// Prepares and describes the statements whose result type is unverified. Returns false if that
+/// fails or a result type has changed; the client then has the error that PostgreSQL would give.
+/// The caller must check whether the connection was lost.
+runtime::task<bool> replay_and_describe(session_state& session, server_link& link);
+
+// PostgreSQL refuses to change a transaction's characteristics after its first query (25001). If
+// that query has run elsewhere, the primary must take a snapshot first. Otherwise a transaction
+// could become SERIALIZABLE after a read that the primary has never seen.
+
+/// Returns true if the primary needs a snapshot before it runs this text.
+bool needs_earlier_snapshot(const session_record& record, const transaction& transaction,
+                            const routing::query_facts& text);
+/// Sends messages that take the snapshot in the middle of an extended request.
+void take_snapshot_in_request(session_home& home, server_link& primary);
+
+// Discards other sessions' values of currval() and lastval(); see sequence_values.
+
+/// Returns true if other sessions' sequence values must be discarded before this query runs. The
+/// query might read them, or mix its own with them.
+bool must_discard_sequences(session_state& session, server_link& link,
+                            const routing::query_facts_ptr& sent);
+/// Sends DISCARD SEQUENCES before an extended request if necessary. Inside the request, it would
+/// make a statement that must run alone fail (25001). A request whose end has not arrived may still
+/// execute what it prepares.
+void discard_sequences_before_request(session_state& session, server_link& link);
+/// Sends DISCARD SEQUENCES in the middle of a request.
+void discard_sequences_in_request(session_home& home, server_link& link);
 
 }  // namespace pgtorii::core

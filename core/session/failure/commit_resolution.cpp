@@ -1,10 +1,9 @@
-#include "core/session/failure/commit_resolution.hpp"
+#include "core/session/failure/recovery.hpp"
 
-#include "core/session/parts/connections.hpp"
+#include "core/session/parts/client.hpp"
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/replies.hpp"
 #include "routing/sql/lexer.hpp"
 

@@ -1,9 +1,9 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/request_result.hpp"
 #include "core/session/parts/session_state.hpp"
 #include "core/session/relay/relay.hpp"
+#include "core/session/request/session_work.hpp"
 
 // The last stage: the end of a request.
 
@@ -25,5 +25,25 @@ request_outcome close_request(session_state& session, server_link* link);
 /// Every request ends here, once. Counts it if it was answered, and logs it. Returns false if the
 /// session is over.
 bool finish_request(session_state& session, request_result& result);
+
+/// Ends the pipeline of a session that is over. The writes of a client that is gone run to their
+/// end. The connection is closed if requests remain queued.
+runtime::task<> abandon_pipeline(session_state& session);
+
+// Queries the server, after a transaction with unknown effects, whether the catalog has changed and
+// how names resolve. The check precedes ReadyForQuery, so that whatever the client does or triggers
+// next is analyzed with the new catalog.
+
+/// Runs the check, ends the transaction's writes, and sends ReadyForQuery. `link` is null if lost.
+runtime::task<> check_catalog(session_state& session, server_link* link);
+
+/// Sends the withheld replies to a commit if the synchronous standbys confirm a later commit, and
+/// otherwise SQLSTATE 08007. `link` is null if the connection is lost.
+runtime::task<> confirm_commit(session_state& session, server_link* link);
+
+/// Waits until the request's pg_cancel_backend() and pg_terminate_backend() calls have reached
+/// their servers, so that the client's next action cannot overtake them. Then releases
+/// ReadyForQuery. `link` is null if it was lost.
+runtime::task<> wait_for_signals(session_state& session, server_link* link);
 
 }  // namespace pgtorii::core

@@ -3,8 +3,8 @@
 #include "core/cache/recording.hpp"
 #include "core/links/server_link.hpp"
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/request_result.hpp"
 #include "core/session/request/client_stream.hpp"
+#include "core/session/request/session_work.hpp"
 #include "routing/rules/caching.hpp"
 
 #include <memory>

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/notify/subscription.hpp"
 #include "core/session/parts/client.hpp"
 #include "ha/causal/causal_board.hpp"
 #include "routing/effects/statement_effects.hpp"
@@ -106,5 +107,11 @@ private:
 /// Adds the tables of a statement that is about to be sent to the primary.
 void add_writes(const client& client, write_set& written,
                 const routing::statement_effects& effects);
+
+/// With causal reads, makes later reads of all sessions see the transaction that has sent a
+/// notification. Must be called before the client receives it. `sender` is a server's process ID.
+void note_notified_write(const client& client, std::uint32_t sender);
+/// Works like the overload above, but only once for a notification that has several listeners.
+void note_notified_write(const client& client, const notification& shared);
 
 }  // namespace pgtorii::core

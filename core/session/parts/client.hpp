@@ -1,6 +1,7 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
+#include "core/base/clock.hpp"
 #include "core/base/session_key.hpp"
 #include "core/links/link_pool.hpp"
 #include "core/links/pending_output.hpp"
@@ -11,11 +12,10 @@
 #include "core/runtime/loop/task.hpp"
 #include "core/runtime/net/transport.hpp"
 #include "core/session/parts/input_buffer.hpp"
-#include "core/session/parts/wait.hpp"
-#include "core/session/request/session_limits.hpp"
+#include "core/session/request/client_stream.hpp"
 #include "core/session/worker/cluster_context.hpp"
 #include "core/session/worker/hosted_session.hpp"
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 #include "core/settings/own_settings.hpp"
 #include "core/statistics/session_stats.hpp"
 #include "protocol/message.hpp"
@@ -26,12 +26,35 @@
 #include <concepts>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <source_location>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace pgtorii::core {
+
+// The terms of client::wait_until(), through which a session waits for anything but its next event.
+
+enum class wait_result : std::uint8_t { done, canceled, timed_out, ended };
+
+/// What ends a wait before its condition holds. Each value includes the earlier ones.
+enum class interruption : std::uint8_t {
+    none,
+    termination,    ///< pgtorii or an administrator ends the session.
+    disconnection,  ///< The client is gone, or a scoped_timeout has expired.
+    cancel,         ///< The client has sent a cancel request, which stays pending.
+};
+
+struct wait_options {
+    interruption ends_at = interruption::disconnection;
+    std::optional<clock::duration> limit{};
+    /// For a condition that no event announces: how often it is tested.
+    std::optional<clock::duration> poll_period{};
+    /// The condition depends on the cluster's state.
+    bool watches_view = false;
+};
 
 /// The connection limits that a client counts against.
 enum class client_slot : std::uint8_t {
@@ -356,5 +379,73 @@ runtime::task<wait_result> client::wait_until(Condition is_met, wait_options opt
         flush();
     }
 }
+
+/// Limits all waits of a session while this object lives: they end when client::is_timed_out().
+/// A session has one such timer, so a later start replaces an earlier one.
+class scoped_timeout {
+public:
+    explicit scoped_timeout(client& owner) : client_(owner) {}
+    scoped_timeout(client& owner, clock::duration limit) : client_(owner) { start(limit); }
+    ~scoped_timeout() { stop(); }
+    scoped_timeout(const scoped_timeout&) = delete;
+    scoped_timeout& operator=(const scoped_timeout&) = delete;
+
+    /// Zero means no limit.
+    void start(clock::duration limit)
+    {
+        if (limit == clock::duration::zero()) return;
+        client_.home.loop.arm(client_.timeout_, limit);
+        client_.is_idle_limit_ = false;
+        is_started_ = true;
+    }
+    void stop()
+    {
+        if (std::exchange(is_started_, false)) client_.timeout_.disarm();
+    }
+
+private:
+    client& client_;
+    bool is_started_ = false;
+};
+
+/// Measures and limits the time for which a session waits for its client. `is_open` means that a
+/// transaction is open, including a failed one or that of an unfinished request.
+class idle_time {
+public:
+    explicit idle_time(client& owner) : client_(owner) {}
+
+    /// Starts the idle time before a wait. A client with unread replies is slow, not idle.
+    void begin(bool is_open)
+    {
+        if (!is_counting() && client_.output.is_empty()) start(is_open);
+    }
+    /// Ends the idle time, because the client has sent something.
+    void end()
+    {
+        if (is_counting()) stop();
+    }
+    bool is_counting() const { return since_ != clock::time_point{}; }
+    clock::time_point since() const { return since_; }
+    bool is_limited(bool is_open) const
+    {
+        return idle_limit_of(*client_.settings, is_open).what != idle_limit::kind::none;
+    }
+    /// Returns true if the limit has passed. The client then has the error, and the session ends.
+    bool has_expired(bool is_open)
+    {
+        return is_counting() && client_.is_timed_out() && report_limit(is_open);
+    }
+    /// Ends the session for client_idle_limit_in_recovery.
+    void evict();
+
+private:
+    void report_timeout(const idle_limit& passed);
+    void start(bool is_open);
+    void stop();
+    bool report_limit(bool is_open);
+
+    client& client_;
+    clock::time_point since_{};  // the epoch while the client is not idle
+};
 
 }  // namespace pgtorii::core

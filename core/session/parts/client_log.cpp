@@ -1,6 +1,5 @@
-// Writes a client's log lines, and sends them as notices. Scripts depend on their wording.
-
 #include "core/runtime/log/log.hpp"
+
 #include "core/runtime/log/log_text.hpp"
 #include "core/session/parts/client.hpp"
 #include "protocol/byte_reader.hpp"
@@ -10,6 +9,8 @@
 #include <fmt/format.h>
 
 #include <utility>
+
+// Writes a client's log lines, and sends them as notices. Scripts depend on their wording.
 
 namespace pgtorii::core {
 

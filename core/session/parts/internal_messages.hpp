@@ -1,13 +1,13 @@
 #pragma once
 
+#include "core/links/server_link.hpp"
+#include "core/session/request/session_work.hpp"
+#include "core/session/worker/worker_context.hpp"
+
 #include <cstdint>
 #include <span>
 #include <string>
 #include <string_view>
-
-#include "core/links/server_link.hpp"
-#include "core/session/request/session_work.hpp"
-#include "core/session/worker/session_home.hpp"
 
 namespace pgtorii::core {
 

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 namespace pgtorii::core {
+
 namespace {
 
 std::optional<std::uint32_t> integer_of(const protocol::bind_parameter& parameter)

@@ -196,6 +196,14 @@ bool is_begin(std::string_view sql)
     return equals_ignoring_case(first, "begin") || equals_ignoring_case(first, "start");
 }
 
+/// Starts timing an Execute that is about to be sent. `statement` is null if the portal is unknown.
+void time_execute(const client& client, const session_record& record, session_work& work,
+                  const prepared_ptr& statement, statement_target target)
+{
+    work.timer.add(make_timed_prepared(client, record, work, statement, target),
+                   client.home.loop.now());
+}
+
 }  // namespace
 
 void time_query(const client& client, const session_record& record, session_work& work,
@@ -210,13 +218,6 @@ void time_query(const client& client, const session_record& record, session_work
         work.timer.query_text = runtime::log::beginning_of(sql);
     else
         work.timer.query_text = sql;
-}
-
-void time_execute(const client& client, const session_record& record, session_work& work,
-                  const prepared_ptr& statement, statement_target target)
-{
-    work.timer.add(make_timed_prepared(client, record, work, statement, target),
-                   client.home.loop.now());
 }
 
 void time_message(const client& client, const session_record& record, session_work& work,
@@ -345,6 +346,50 @@ std::string_view unsent_text(const client& client, const session_record& record)
         rest = rest.subspan(message->whole.size());
     }
     return sql;
+}
+
+void log_replies(client& client, const session_work& work, server_link& link,
+                 std::span<const std::byte> bytes)
+{
+    const auto verbosity = client.settings->log_backend_messages;
+    if (verbosity == config::message_detail::none || work.internal.is_reading()) return;
+    const auto name_of = [](char type) {
+        return protocol::name_of(protocol::direction::from_server, type);
+    };
+    while (const auto header = protocol::peek_header(bytes)) {
+        bytes = bytes.subspan(std::min(header->total(), bytes.size()));
+        if (verbosity == config::message_detail::terse) {
+            auto& repeats = link.logged_replies;
+            if (repeats.try_extend(header->type)) continue;
+            if (repeats.repeat_count() > 0) {
+                client.log_requested(
+                    fmt::format("last {} message from backend {} repeated {} times",
+                                name_of(repeats.type()), link.node(), repeats.repeat_count()));
+            }
+            repeats.begin(header->type);
+        }
+        client.log_requested(
+            fmt::format("{} message from backend {}", name_of(header->type), link.node()));
+    }
+}
+
+void write_node_statement(client& client, const session_work& work, const server_link& link,
+                          std::string_view prefix, std::string_view text)
+{
+    std::string beginning;
+    if (std::cmp_greater(text.size(), client.settings->analyze_bytes_max))
+        text = beginning = prefix.empty() ? "(statement longer than analyze_bytes_max)"
+                                          : runtime::log::beginning_of(text);
+    if (client.settings->log_per_node_statement) {
+        client.log_requested(fmt::format("DB node id: {} backend pid: {} statement: {}{}",
+                                         link.node(), link.backend_pid, prefix, text),
+                             fmt::format("route: {}", routing::text_of(work.request.reason)));
+    }
+    if (client.settings->notice_per_node_statement) {
+        const auto message =
+            fmt::format("DB node id: {} statement: {}{}", link.node(), prefix, text);
+        client.log(config::message_level::notice, {.message = message, .is_asked_for = true});
+    }
 }
 
 }  // namespace pgtorii::core

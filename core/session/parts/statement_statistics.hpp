@@ -2,6 +2,7 @@
 
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/session_record.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/request/session_work.hpp"
 
 #include <cstdint>
@@ -56,9 +57,6 @@ inline bool times_statements(const client& client)
 /// Starts timing a Query that is about to be sent. Its analysis is `work.request.facts`.
 void time_query(const client& client, const session_record& record, session_work& work,
                 std::string_view sql, statement_target target);
-/// Starts timing an Execute that is about to be sent. `statement` is null if the portal is unknown.
-void time_execute(const client& client, const session_record& record, session_work& work,
-                  const prepared_ptr& statement, statement_target target);
 /// Starts timing a Parse, Bind or Execute that is about to be sent.
 void time_message(const client& client, const session_record& record, session_work& work,
                   const request_message& item, int node, int main_node);
@@ -105,5 +103,21 @@ void end_timing(client& client, statement_timer& timer, bool has_failed);
 std::string unanswered_text(const session_work& work);
 /// Returns the text of the request at the head of the client's input, apart from a leading BEGIN.
 std::string_view unsent_text(const client& client, const session_record& record);
+
+// Logs the messages that a session receives from servers, and the statements that it sends.
+
+/// Logs a server's messages for log_backend_messages, except replies to internal queries.
+void log_replies(client& client, const session_work& work, server_link& link,
+                 std::span<const std::byte> bytes);
+/// Reports a statement for log_per_node_statement and notice_per_node_statement.
+void write_node_statement(client& client, const session_work& work, const server_link& link,
+                          std::string_view prefix, std::string_view text);
+inline void log_node_statement(client& client, const session_work& work, const server_link& link,
+                               std::string_view prefix, std::string_view text)
+{
+    const auto& settings = *client.settings;
+    if (settings.log_per_node_statement || settings.notice_per_node_statement)
+        write_node_statement(client, work, link, prefix, text);
+}
 
 }  // namespace pgtorii::core

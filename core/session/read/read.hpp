@@ -38,4 +38,13 @@ inline void note_idle(session_state& session, std::uint32_t events)
 runtime::task<> wait_for_rest(session_state& session,
                               std::chrono::milliseconds limit = partial_request_wait);
 
+// Keeps buffered requests within request_memory_max. Half of it is for clients that have yet to
+// queue for a connection. Beyond that half, a client queues first, and its request stays in the
+// socket. The other half is thus held only by requests that can be sent, and no pool waits for
+// another.
+
+/// Waits for a pool slot and for memory. The session keeps the slot until the request is served. If
+/// it gets none, the request is read nevertheless, because its refusal depends on its content.
+runtime::task<> admit_request(session_state& session, std::size_t wanted);
+
 }  // namespace pgtorii::core

@@ -31,4 +31,33 @@ struct relay_state {
 /// Handles the events that relay() was waiting for.
 void take_relay_events(session_state& session, relay_state& state, std::uint32_t events);
 
+// Retries a read on the primary if a standby rejects or loses it before the client has received any
+// of the answer.
+
+/// Remembers that a statement writes, after a standby has rejected it and the primary has run it.
+void remember_refusal(const session_state& session);
+
+// Serves an extended request whose parts (segments) may go to different servers. The request
+// changes servers only after the previous one has answered everything without an error.
+
+/// The connection that now serves the request, and whether a segment had arrived. `link` is null if
+/// the rest of the request is dropped and the client has received an error.
+struct served_segment {
+    server_link* link = nullptr;
+    bool has_arrived = false;
+};
+
+/// Returns true if outstanding replies and unsent bytes leave room for another segment.
+bool may_take_segment(const client& client, const server_link& link);
+/// Serves the next segment of the current request, if it has arrived.
+runtime::task<served_segment> serve_segment(session_state& session, server_link& link);
+
+// Forwards the remaining messages of a request as they arrive.
+
+/// Nothing more is sent to a server that owes this many replies.
+inline constexpr std::size_t ledger_size_max = 50'000;
+
+/// Moves all bytes that can be moved now, in both directions. Returns false if `link` is lost.
+bool pump(session_state& session, server_link& link);
+
 }  // namespace pgtorii::core

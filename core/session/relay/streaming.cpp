@@ -1,18 +1,16 @@
-#include "core/session/relay/streaming.hpp"
+#include "core/session/relay/relay.hpp"
 
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/checkout/earlier_snapshot.hpp"
-#include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
-#include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refusal.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/replies.hpp"
-#include "core/session/route/router.hpp"
-#include "core/session/send/client_messages.hpp"
+#include "core/session/route/route.hpp"
+#include "core/session/send/send.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/links/server_link.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/session_state.hpp"
 
@@ -30,5 +31,49 @@ runtime::task<query_result> run_internal(session_state& session, server_link& li
 /// nullopt if it fails.
 runtime::task<std::optional<std::string>> run_state_query(session_state& session, server_link& link,
                                                           std::string_view sql);
+
+/// Returns true if a deferred BEGIN may be sent on `link`. A switchover waits for such a
+/// transaction, but none may begin on a former primary.
+bool may_begin_on(const cluster_context& cluster, const server_link& link);
+
+/// Begins the session's transaction on `link` unless it is open there, and replays the
+/// transaction's settings that the connection lacks. Returns false if the server rejects any of
+/// that.
+runtime::task<bool> replay_transaction(session_state& session, server_link& link);
+
+/// Begins a transaction with the modes of the session's, and fails it with an error that gives
+/// `reason` in the server's log. Returns false if the server has no failed transaction then.
+runtime::task<bool> begin_failed_transaction(session_state& session, server_link& link,
+                                             std::string_view reason);
+/// Fails the open transaction with such an error, which has no other effect.
+runtime::task<bool> provoke_error(session_state& session, server_link& link,
+                                  std::string_view reason);
+
+/// Replays on the primary a read-only transaction that has lost its server. Returns false if that
+/// fails, if the transaction is not READ COMMITTED, or if it may have written unnoticed because of
+/// DDL.
+runtime::task<bool> resume_displaced(session_state& session, server_link& link);
+
+// Identifies the run (the time between two restarts) of the primary that a connection leads to, for
+// resolve_commits.
+
+/// Returns true if the primary's current run must be queried before the next transaction on this
+/// connection.
+inline bool lacks_primary_run(const client& client, const checkout& checkout,
+                              const server_link& link)
+{
+    return client.settings->resolve_commits && !link.run && link.status == 'I' &&
+           link.node() == checkout.main_node() && !checkout.is_exclusive &&
+           client.home.loop.now() >= link.next_run_query_at;
+}
+
+/// Parses the identity of the primary's run (since its last start or promotion) from the result of
+/// its query. Returns nullopt if that has failed.
+std::optional<primary_run> read_primary_run(session_state& session, const server_link& link,
+                                            const query_result& result);
+
+/// Queries the primary's run and stores it in `link`, or logs why commits cannot be resolved.
+/// Returns false if the connection is lost.
+runtime::task<bool> query_primary_run(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

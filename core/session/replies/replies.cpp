@@ -1,24 +1,20 @@
 #include "core/session/replies/replies.hpp"
 
+#include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
+#include "core/session/parts/causal_reads.hpp"
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/parts/statement_log.hpp"
 #include "core/session/parts/statement_statistics.hpp"
-#include "core/session/replies/canceled_waits.hpp"
-#include "core/session/replies/completed_statement.hpp"
 #include "core/session/replies/forwarding.hpp"
-#include "core/session/replies/interrupted_result.hpp"
-#include "core/session/replies/server_errors.hpp"
-#include "core/session/replies/transaction_end.hpp"
-#include "core/session/writes/notified_writes.hpp"
+#include "core/session/replies/reply_effects.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 
 #include <algorithm>
 #include <array>
+#include <cstring>
 #include <utility>
 
 namespace pgtorii::core {
@@ -582,6 +578,31 @@ bool pump_internal(session_state& session, server_link& link)
     const bool can_continue = pump_replies(session, link);
     session.work().internal.set_reading(false);
     return can_continue;
+}
+
+std::span<std::byte> remove_interrupted_result(std::span<std::byte> replies)
+{
+    std::size_t result_at = 0;
+    auto rest = replies;
+    while (const auto header = protocol::peek_header(rest)) {
+        // What follows a ReadyForQuery may belong to another request.
+        if (!protocol::is_possible(protocol::server_lengths, *header) ||
+            header->total() > rest.size() || header->type == 'Z')
+            break;
+        const auto body = rest.first(header->total()).subspan(protocol::frame_header::size);
+        if (header->type == 'E') {
+            const auto error = protocol::read_error(body);
+            if (error.sqlstate != "57P01" || !error.is_fatal()) break;
+            std::memmove(replies.data() + result_at, rest.data(), rest.size());
+            return replies.first(result_at + rest.size());
+        }
+        rest = rest.subspan(header->total());
+        const bool is_result =
+            header->type == 'D' ||
+            (header->type == 'C' && protocol::as_text(body).starts_with("SELECT "));
+        if (!is_result) result_at = replies.size() - rest.size();
+    }
+    return replies;
 }
 
 }  // namespace pgtorii::core

@@ -2,6 +2,9 @@
 
 #include "core/session/parts/session_state.hpp"
 
+#include <cstddef>
+#include <span>
+
 namespace pgtorii::core {
 
 // Forwards the replies of servers to the client in constant memory.
@@ -58,5 +61,10 @@ void apply_saved_replies(session_state& session, server_link& link);
 void complete_without_server(session_state& session, server_link& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status);
+
+/// A server that shuts down flushes the rows that it has buffered together with its FATAL error.
+/// Removes such rows from `replies`, so that the read can still be retried, and returns the rest.
+/// `replies` must start at a message boundary.
+std::span<std::byte> remove_interrupted_result(std::span<std::byte> replies);
 
 }  // namespace pgtorii::core

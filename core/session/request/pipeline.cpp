@@ -1,6 +1,7 @@
 #include "core/session/request/pipeline.hpp"
 
 #include "core/base/always_assert.hpp"
+
 #include <algorithm>
 
 namespace pgtorii::core {

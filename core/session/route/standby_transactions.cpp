@@ -4,11 +4,12 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/possible_effects.hpp"
-#include "core/session/parts/connections.hpp"
+#include "core/session/parts/session_state.hpp"
 #include "core/session/parts/statement_statistics.hpp"
-#include "core/session/route/remembered_writes.hpp"
+#include "core/statistics/census.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
+#include "routing/sql/literal_key.hpp"
 
 #include <fmt/format.h>
 
@@ -184,6 +185,28 @@ protocol::pg_error snapshot_conflict(const checkout& checkout)
             .hint = "Run the transaction again. It will then run on the primary."};
 }
 
+/// Hashes a statement's text without literals and comments, together with the database, the user
+/// and the settings that affect name resolution.
+std::uint64_t statement_fingerprint(const client& client, const session_record& record,
+                                    std::string_view sql)
+{
+    // Only the beginning of a longer Query is still known when a standby refuses it.
+    if (sql.size() + protocol::frame_header::size >=
+        static_cast<std::size_t>(client.settings->repair_bytes_max))
+        sql = sql.substr(0, kept_statement_bytes);
+    std::string key;
+    if (!routing::make_literal_key(sql, key) && !routing::make_comment_key(sql, key)) key = sql;
+    for (const auto part : {client.database(), client.user()}) {
+        key += '\0';
+        key += part;
+    }
+    for (const auto& each : record.settings.recorded_namespace()) {
+        key += '\0';
+        key += each;
+    }
+    return std::hash<std::string>{}(key);
+}
+
 }  // namespace
 
 routing::query_facts_ptr query_for_altered(const client& client, const routing::query_facts& ddl)
@@ -326,6 +349,30 @@ void leave_idle_standby(session_state& session)
         (unnamed && unnamed->node == standby->node() && work.standby.has_unfinished_portal()))
         return;
     leave_standby(session);
+}
+
+bool is_remembered_write(const client& client, const session_record& record, std::string_view sql)
+{
+    auto& home = client.home;
+    return !client.cluster().remembered_writes.is_empty() &&
+           client.cluster().remembered_writes.contains(statement_fingerprint(client, record, sql),
+                                                       home.loop.now());
+}
+
+void remember_write(const client& client, const session_record& record, std::string_view sql)
+{
+    client.cluster().remembered_writes.remember(
+        statement_fingerprint(client, record, sql), client.home.loop.now(),
+        client.settings->repair_memory_expire,
+        static_cast<std::size_t>(client.settings->repair_memory_size));
+}
+
+void remember_writes(const client& client, const session_record& record,
+                     const std::vector<prepared_ptr>& statements)
+{
+    for (const auto& each : statements) {
+        if (each) remember_write(client, record, each->text);
+    }
 }
 
 }  // namespace pgtorii::core

@@ -1,18 +1,17 @@
-#include "core/session/send/send_ahead.hpp"
+#include "core/session/send/send.hpp"
 
 #include "core/base/scope_exit.hpp"
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/possible_effects.hpp"
-#include "core/session/checkout/follow_up.hpp"
 #include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/request/pipeline.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/standby_transactions.hpp"
-#include "core/session/send/client_messages.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
+
 #include <algorithm>
 #include <optional>
 #include <utility>

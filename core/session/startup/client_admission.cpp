@@ -1,7 +1,6 @@
-// Finds a server that accepts the client's login.
-
 #include "core/session/startup/client_login.hpp"
 
+#include "core/catalog/catalog_service.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/login_errors.hpp"
@@ -10,7 +9,11 @@
 #include "protocol/server_messages.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
+
+// Admits a client to the pool that has the current role and defaults of its user, by a cached login
+// that is still valid, or else by a server's. Concurrent logins to a pool share one server login.
 
 namespace pgtorii::core {
 
@@ -29,6 +32,12 @@ bool offers_scram(std::span<const std::byte> challenge)
 
 /// How long a login waits for a primary before it tries any available server.
 constexpr std::chrono::seconds login_primary_wait{5};
+
+/// How long a server's acceptance of a password holds, if nothing else can verify the password.
+constexpr std::chrono::seconds verified_password_lifetime{1};
+/// A primary that takes longer for a login counts as unavailable.
+constexpr std::chrono::seconds verification_timeout{2};
+constexpr std::chrono::milliseconds verification_poll{10};
 
 }  // namespace
 
@@ -310,6 +319,188 @@ task<> client_login::report_login_failure(opening outcome)
     // 28P01 would make the client ask its user for another password.
     if (is_wrong_secret && has_server_user_) outcome.error.sqlstate = "28000";
     co_await refuse_login(std::move(outcome.error), std::move(log_detail));
+}
+
+bool client_login::is_cached(login_need need) const
+{
+    if (need == login_need::own_connection) return false;
+    auto& links = client_.cluster().links;
+    const auto now = home_.loop.now();
+    if (need == login_need::auth_method && links.demand_of(*client_.pool, now)) return true;
+    const auto current = links.current_of(client_.pool);
+    return links.welcome_of(*current, now - client_.settings->auth_cache_expire) &&
+           !current->login.is_retired();
+}
+
+/// Logs in at a server, unless another login of the pool does. Returns nullopt if the pool has
+/// cached the answer meanwhile. After a success, the caller caches it and calls release_waiters().
+task<std::optional<opening>> client_login::log_in_at_server(login_need need, bool relays)
+{
+    co_await wait_while_paused();
+    const auto arrived = home_.loop.now();
+    if (!client_.is_replication && client_.settings->auth_cache_expire.count() > 0) {
+        const auto family = client_.pool->family;
+        queued_.emplace(std::shared_ptr<login_queue>{family, &family->logins},
+                        [&home = home_, id = client_.id] {
+                            home.loop.post([&home, id] { home.wake(id, event_login); });
+                        });
+        while (queued_->current() == login_queue::state::waiting) {
+            if (!co_await wait_for_login_step()) break;
+        }
+        if (const auto rejection = queued_->rejection()) co_return *rejection;
+    }
+    std::optional<opening> outcome;
+    if (client_.is_over() || client_.is_timed_out())
+        outcome.emplace().what = opening::outcome::abandoned;
+    else if (!is_cached(need))
+        outcome = co_await open_unless_cached(need, relays, home_.loop.now() - arrived);
+    if (outcome)
+        share_failure(need, *outcome);
+    else
+        release_waiters();
+    co_return outcome;
+}
+
+void client_login::share_failure(login_need need, const opening& outcome)
+{
+    switch (outcome.what) {
+    case opening::outcome::ready: return;
+    case opening::outcome::abandoned: return queued_.reset();
+    case opening::outcome::refused:
+        // An error with a context comes from a login trigger, which may accept the next client.
+        if (queued_ && outcome.error.other_field('W').empty()) queued_->reject(outcome);
+        break;
+    case opening::outcome::challenged:
+        if (need != login_need::auth_method || !outcome.asked) break;
+        client_.cluster().links.set_demand(*client_.pool, *outcome.asked, home_.loop.now());
+        client_.pool->family->logins.set_shared(true);
+        break;
+    // Each waiter has its own time left to find a server.
+    case opening::outcome::unreachable:
+    case opening::outcome::no_room:
+    case opening::outcome::other_defaults: break;
+    }
+    release_waiters();
+}
+
+/// Lets the logins that are queued after this one proceed. Must precede every wait for the client,
+/// or one client could hold up its pool.
+void client_login::release_waiters()
+{
+    if (queued_) queued_->finish();
+    queued_.reset();
+}
+
+/// Afterwards the client's pool has cached startup parameters only if its defaults are current, or
+/// if the primary cannot be asked.
+runtime::task<> client_login::join_current_pool()
+{
+    using std::chrono::milliseconds;
+    auto& cluster = client_.cluster();
+    const auto now = clock::now();
+    const auto since = std::max<clock::time_point>(now - client_.settings->catalog_check_interval,
+                                                   cluster.links.defaults_doubted_at());
+    const auto until = now + std::max(client_.settings->catalog_wait_timeout, milliseconds{2000});
+    // Poll, because a login on another worker may be running the check of the defaults.
+    for (milliseconds pause{1};; pause = std::min(2 * pause, milliseconds{32})) {
+        if (auto current = cluster.links.current_of(client_.pool); current != client_.pool)
+            client_.join(std::move(current), std::string{client_.startup_application_name()});
+        if (!cluster.links.needs_defaults_check(*client_.pool, since) ||
+            checkout_.is_blocked_by_pause() || client_.is_over() || client_.is_timed_out() ||
+            clock::now() >= until || !cluster.catalog().check_defaults(client_.pool))
+            co_return;
+        co_await pause_login(pause);
+    }
+}
+
+/// Verifies the pool's password on the primary again if that is due: one client logs in there, and
+/// the others wait for it. The pool loses its cached startup parameters if the password is
+/// rejected, and keeps them if the primary is unavailable.
+task<> client_login::verify_password_again(clock::time_point accepted_at)
+{
+    const auto login_pool = client_.pool;
+    for (;;) {
+        if (client_.is_over() || client_.is_timed_out()) co_return;
+        if (login_pool->login.is_verifying()) {
+            co_await pause_login(verification_poll);
+            continue;
+        }
+        const auto since = home_.loop.now() - verified_password_lifetime;
+        if (accepted_at > since || login_pool->login.is_verified_after(since)) co_return;
+        if (login_pool->login.begin_verification(since)) break;
+    }
+    try {
+        co_await log_in_for_verification();
+    } catch (...) {
+        login_pool->login.abandon_verification();
+        throw;
+    }
+    // A client that disconnects early has not verified the password for the other clients.
+    if (client_.is_over()) co_return login_pool->login.abandon_verification();
+    login_pool->login.finish_verification(home_.loop.now());
+}
+
+task<> client_login::log_in_for_verification()
+{
+    auto& links = client_.cluster().links;
+    const auto view = client_.cluster().view;
+    const int node = view->primary;
+    if (!view->is_valid(node) || checkout_.rejects_connections(node) ||
+        checkout_.is_blocked_by_pause())
+        co_return;
+    if (!checkout_.has_primary_slot()) checkout_.take_extra_slot();
+    const bool has_slot = checkout_.has_primary_slot() || checkout_.has_extra_slot();
+    auto new_connection = has_slot ? links.make(client_.pool, node) : nullptr;
+    if (!new_connection) {
+        links.retire(*client_.pool);  // forces a full login, which waits for a slot
+        co_return checkout_.release_pool_slots();
+    }
+    const auto login_pool = client_.pool;
+    auto& link = *checkout_.links.emplace_back(std::move(new_connection));
+    timeout_.stop();
+    timeout_.start(verification_timeout);
+    const auto outcome = co_await checkout_.open(link, {});
+    timeout_.stop();
+    timeout_.start(client_.settings->authentication_timeout);
+    // Stop trusting the cached login if changed defaults have led to another pool, or if the server
+    // has not asked for the password.
+    if (client_.pool != login_pool ||
+        (outcome.what == opening::outcome::ready && !outcome.is_proven))
+        links.retire(*client_.pool);
+    // Keeping the connection would grow the pool with each verification.
+    checkout_.drop(link);
+    checkout_.release_pool_slots();
+}
+
+/// Registers the pool for the periodic role checks. The role's name is the one that the server has
+/// reported, since a proxy may have changed it.
+void client_login::watch_role(const welcome& startup)
+{
+    auto& login_pool = *client_.pool;
+    if (login_pool.login.is_watched() || client_.is_replication) return;
+    for (const auto& [name, value] : startup.parameters) {
+        if (name != "session_authorization" || !login_pool.login.begin_watch()) continue;
+        // A non-ASCII name is reported in the client's encoding.
+        const bool is_ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
+        const auto& role = is_ascii ? value : login_pool.user;
+        client_.cluster().links.set_role_name(login_pool, role);
+        client_.cluster().watch_role(client_.pool, {role, login_pool.database},
+                                     login_pool.role_oid);
+    }
+}
+
+/// Registers the role of a client that auth_query has authenticated, and that never logs in to a
+/// server under its own name.
+void client_login::watch_own_role()
+{
+    if (!is_looked_up_ || client_.is_replication) return;
+    if (client_.login) {
+        auto names = *client_.login;
+        names.own_pool = client_.pool;
+        client_.login = std::make_unique<const client::login_names>(std::move(names));
+    }
+    if (client_.pool->login.begin_watch())
+        client_.cluster().watch_role(client_.pool, {client_.pool->user, {}}, 0);
 }
 
 }  // namespace pgtorii::core

@@ -4,13 +4,12 @@
 #include "core/login/login_rules.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/loop/awaited_value.hpp"
+#include "core/runtime/loop/deadlines.hpp"
 #include "core/runtime/loop/side_threads.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/checkout.hpp"
 #include "core/session/parts/client.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
-#include "core/session/startup/client_wait.hpp"
-#include "core/session/worker/session_home.hpp"
+#include "core/session/worker/worker_context.hpp"
 #include "protocol/startup.hpp"
 
 #include <cstddef>
@@ -23,6 +22,29 @@
 #include <vector>
 
 namespace pgtorii::core {
+
+/// Times the steps in which a login waits for its client, and closes the connection if
+/// login_pressure evicts it. A step is a whole message or the TLS handshake, so a client gains no
+/// time by sending single bytes.
+class client_wait {
+public:
+    explicit client_wait(client& owner) : client_(owner), check_(owner.events, event_pause) {}
+    ~client_wait() { end_step(); }
+    client_wait(const client_wait&) = delete;
+    client_wait& operator=(const client_wait&) = delete;
+
+    /// Call it before each wait for the client. The first call begins a step.
+    void continue_step();
+    void end_step();
+    /// Call it when the client has logged in.
+    void note_success();
+
+private:
+    client& client_;
+    runtime::deadline check_;
+    std::optional<clock::time_point> since_;
+    bool was_slow_ = false;
+};
 
 /// The hint for errors about users whose password pgtorii does not know.
 inline constexpr const char* unknown_password_hint =
@@ -167,6 +189,12 @@ private:
     bool is_looked_up_ = false;       // auth_query has supplied the credential
     bool has_lookup_failed_ = false;  // auth_query has returned an error
     bool has_requested_password_ = false;  // pgtorii has asked for a password
+};
+
+enum class header_status : std::uint8_t {
+    accepted,
+    missing,  ///< The connection may only start TLS and send another instance's cancel request.
+    failed,   ///< The connection is over.
 };
 
 }  // namespace pgtorii::core

@@ -1,15 +1,23 @@
-// Reads a client's first packets, and negotiates TLS.
-
 #include "core/session/startup/client_login.hpp"
 
 #include "core/base/counted.hpp"
 #include "core/links/connection_budget.hpp"
+#include "core/peers/cancel_forwarder.hpp"
+#include "core/runtime/loop/awaited_value.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/runtime/tls/tls_stream.hpp"
-#include "core/session/startup/cancel_request.hpp"
-#include "core/session/startup/proxied_client.hpp"
+#include "core/session/parts/client.hpp"
 #include "protocol/proxy_header.hpp"
+#include "protocol/startup.hpp"
 
+#include <fmt/format.h>
+
+#include <algorithm>
 #include <array>
+#include <utility>
+
+// Reads a client's first packets: a PROXY header, the negotiation of TLS, and a startup message or
+// a cancel request.
 
 namespace pgtorii::core {
 
@@ -37,6 +45,132 @@ void refuse_packet(client& client, const protocol::startup_result& packet)
     } else {
         client.send_fatal(packet.error);
     }
+}
+
+/// Returns false if no more input will come. That is not logged, because health checks connect
+/// without sending anything.
+runtime::task<bool> await_header_bytes(client& client, client_wait& wait)
+{
+    if (client.is_timed_out() || client.is_over()) co_return false;
+    wait.continue_step();
+    client.note(co_await client.next_events());
+    co_return true;
+}
+
+/// Consumes the PROXY protocol header, and gives the client the address in it.
+runtime::task<header_status> read_proxy_header(client& client, client_wait& wait)
+{
+    using kind = protocol::proxy_header::kind;
+    auto header = protocol::parse_proxy_header(client.unread());
+    while (header.what == kind::need_more) {
+        if (!co_await await_header_bytes(client, wait)) co_return header_status::failed;
+        header = protocol::parse_proxy_header(client.unread());
+    }
+    if (header.what == kind::missing) co_return header_status::missing;
+    if (header.what == kind::invalid) {
+        client.home.figures.of(proxy_header_result::invalid).add();
+        client.log(config::message_level::log,
+                   fmt::format("invalid PROXY protocol header: {}", header.error),
+                   fmt::format("host={} port={}", client.peer_host, client.peer_port));
+        co_return header_status::failed;
+    }
+    for (auto left = header.size; left > 0;) {
+        if (client.input.is_empty() && !co_await await_header_bytes(client, wait))
+            co_return header_status::failed;
+        const auto count = std::min(left, client.input.size());
+        client.input.consume(count);
+        left -= count;
+        client.note(event_client_in);  // input that did not fit into the buffer has no event
+    }
+    const bool has_address = header.what == kind::proxied;
+    client.home.figures.of(has_address ? proxy_header_result::proxied : proxy_header_result::local)
+        .add();
+    if (has_address) {
+        client.peer_host = std::move(header.host);
+        client.peer_port = header.port;
+    }
+    co_return header_status::accepted;
+}
+
+void refuse_without_proxy_header(client& client)
+{
+    client.home.figures.of(proxy_header_result::missing).add();
+    client.log(config::message_level::log,
+               {.message = protocol::proxy_header_required,
+                .detail = fmt::format("host={} port={}", client.peer_host, client.peer_port),
+                .hint = "Enable the PROXY protocol in the load balancer, or remove this address "
+                        "from proxy_protocol_networks."});
+    client.send_fatal({.sqlstate = "08P01",
+                       .message = std::string{protocol::proxy_header_required},
+                       .hint = "Connect through the load balancer."});
+}
+
+/// Returns false if no session of this instance has the cancel key.
+runtime::task<bool> cancel_locally(client& client, const protocol::startup_result& request)
+{
+    auto& services = client.home.services;
+    const auto owner = services.cancels.find(request.cancel_pid, request.cancel_secret);
+    if (!owner) co_return false;
+    const runtime::awaited_value<bool> done{client.home.loop, client.events, event_login};
+    services.run_on(owner->worker, [owner, pid = request.cancel_pid, id = request.peer_request_id,
+                                    deliver = done.deliver()](session_home& worker) {
+        if (!id || worker.services.cancels.add_request(pid, *id))
+            worker.wake(owner->session, event_cancel);
+        deliver(true);
+    });
+    co_await client.wait_until([&] { return done.is_there(); }, {.ends_at = interruption::none});
+    co_return true;
+}
+
+/// Forwards the cancel request to the other pgtorii instances. Continues if the client has gone,
+/// because some drivers do not wait for the close.
+runtime::task<cancel_outcome> cancel_at_peers(client& client,
+                                              const protocol::startup_result& request)
+{
+    auto* const peers = client.home.services.peers;
+    if (!peers || (client.settings->peer_hosts.empty() && !client.settings->use_watchdog))
+        co_return cancel_outcome{cancel_result::unknown};
+    runtime::awaited_value<cancel_outcome> outcome{client.home.loop, client.events, event_login};
+    peers->forward({.key = {request.cancel_pid, request.cancel_secret},
+                    .client_host = client.peer_host,
+                    .is_encrypted = client.socket.tls() != nullptr,
+                    .deliver = outcome.deliver()});
+    co_await client.wait_until([&] { return outcome.is_there(); },
+                               {.ends_at = interruption::termination});
+    if (!outcome.is_there())
+        co_return cancel_outcome{cancel_result::failed, "pgtorii is shutting down"};
+    co_return outcome.take();
+}
+
+runtime::task<> answer_peer(client& peer, const protocol::startup_result& request)
+{
+    // If the other instance has given up, its client may be running another statement by now.
+    peer.socket.expect_input();
+    peer.note(event_client_in);
+    if (peer.is_gone) co_return;
+    const bool is_found = co_await cancel_locally(peer, request);
+    peer.send(std::array{is_found ? protocol::peer_cancel_found : protocol::peer_cancel_unknown});
+}
+
+/// Passes a cancel request to its session, here or at another instance. Returns when the session
+/// has it: a client may send its next statement as soon as this connection closes.
+runtime::task<> serve_cancel_request(client& client, const protocol::startup_result& request)
+{
+    if (request.peer_request_id) {
+        co_await answer_peer(client, request);
+        co_return;
+    }
+    if (client.settings->log_client_messages)
+        client.log_requested("Cancel message from frontend.",
+                             fmt::format("process id: {}", request.cancel_pid));
+    cancel_outcome outcome{cancel_result::local};
+    if (!co_await cancel_locally(client, request))
+        outcome = co_await cancel_at_peers(client, request);
+    client.home.figures.of(outcome.result).add();
+    if (outcome.result == cancel_result::unknown)
+        client.log(config::message_level::log, "invalid cancel key");
+    else if (!outcome.error.empty())
+        client.log(config::message_level::log, "could not forward cancel request", outcome.error);
 }
 
 }  // namespace

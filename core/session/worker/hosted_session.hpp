@@ -5,9 +5,11 @@
 #include "core/statistics/census.hpp"
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <string_view>
 
 // Defines how a worker sees and wakes its sessions.
@@ -87,5 +89,17 @@ public:
     /// Ends a session that has not logged in, because another client needs its client slot.
     virtual void make_room(bool sends_error) = 0;
 };
+
+/// Holds a command of the PgBouncer-style admin console.
+struct console_request {
+    std::string text;
+    std::string user;
+    std::string client;               ///< The client's address, for the log.
+    bool is_admin = false;            ///< If false, the user may only read.
+    std::function<bool()> is_wanted;  ///< Returns false if the client is gone or has canceled.
+};
+
+/// Lists the paused databases; an empty name means all. Null if none is paused.
+using paused_databases = std::shared_ptr<const std::set<std::string>>;
 
 }  // namespace pgtorii::core

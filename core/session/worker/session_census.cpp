@@ -1,5 +1,3 @@
-// Lists all sessions for SHOW. Each worker reports its own.
-
 #include "core/session/worker/session_census.hpp"
 
 #include "core/base/always_assert.hpp"
@@ -8,6 +6,8 @@
 #include <algorithm>
 #include <iterator>
 #include <utility>
+
+// Lists all sessions for SHOW. Each worker reports its own.
 
 namespace pgtorii::core {
 

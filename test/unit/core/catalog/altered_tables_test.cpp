@@ -1,5 +1,5 @@
 #include "core/catalog/altered_tables.hpp"
-#include "core/session/request/standby_part.hpp"
+#include "core/session/request/read_history.hpp"
 
 #include <catch2/catch.hpp>
 

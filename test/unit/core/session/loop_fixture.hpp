@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/request_loop.hpp"
+#include "core/session/client_session.hpp"
 #include "test/unit/core/session/stage_fixture.hpp"
 
 #include <catch2/catch.hpp>

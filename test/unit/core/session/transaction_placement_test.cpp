@@ -1,7 +1,7 @@
 // Tests deferred BEGINs, transactions that lose their primary, and resolve_commits in the request
 // loop, with a stopped clock.
 
-#include "core/session/parts/transaction_placement.hpp"
+#include "core/session/parts/transaction.hpp"
 
 #include "core/base/time_limits.hpp"
 #include "test/unit/core/session/loop_fixture.hpp"

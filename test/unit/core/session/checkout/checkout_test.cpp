@@ -1,7 +1,7 @@
 #include "core/session/checkout/check_out.hpp"
 
-#include "core/session/failure/failed_request.hpp"
-#include "core/session/idle_events.hpp"
+#include "core/session/client_session.hpp"
+#include "core/session/failure/refusal.hpp"
 #include "test/unit/core/session/stage_fixture.hpp"
 
 #include <catch2/catch.hpp>

@@ -1,6 +1,6 @@
 #include "core/session/finish/finish.hpp"
 
-#include "core/session/request_loop.hpp"
+#include "core/session/client_session.hpp"
 #include "test/unit/core/session/stage_fixture.hpp"
 #include "test/unit/core/stderr_to_file.hpp"
 #include "test/unit/temporary_directory.hpp"

@@ -1,4 +1,4 @@
-#include "core/session/parts/scoped_timeout.hpp"
+#include "core/session/parts/client.hpp"
 
 #include "test/unit/core/session/stage_fixture.hpp"
 

@@ -1,4 +1,4 @@
-#include "core/session/replies/interrupted_result.hpp"
+#include "core/session/replies/replies.hpp"
 
 #include "protocol/byte_reader.hpp"
 

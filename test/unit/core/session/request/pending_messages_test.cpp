@@ -1,4 +1,4 @@
-#include "core/session/request/pending_messages.hpp"
+#include "core/session/request/pending_replies.hpp"
 
 #include "test/unit/rounds.hpp"
 

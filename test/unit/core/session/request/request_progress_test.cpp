@@ -1,4 +1,4 @@
-#include "core/session/request/request_progress.hpp"
+#include "core/session/request/client_request.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "core/session/request/retry_buffer.hpp"
+#include "core/session/request/held_replies.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "core/session/request/session_limits.hpp"
+#include "core/session/request/client_stream.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "core/session/request/standby_error.hpp"
+#include "core/session/request/held_replies.hpp"
 
 #include <catch2/catch.hpp>
 
