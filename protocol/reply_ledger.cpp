@@ -48,7 +48,7 @@ bool reply_ledger::expect(expected_kind kind, std::uint32_t tag, consumer who)
     added.consumer = who;
     ++size_;
     skipping_ = false;
-    unit_open_ = is_extended(kind);
+    request_open_ = is_extended(kind);
     return true;
 }
 
@@ -145,7 +145,7 @@ step reply_ledger::on_error(std::span<const std::byte> body_begin)
     }
     // Alone, a Sync that may be unanswered may also fail: then ReadyForQuery follows.
     if (!is_all_optional()) drop_optional();
-    if (is_extended(at(0).kind)) return fail_unit();
+    if (is_extended(at(0).kind)) return fail_request();
     if (state_ == state::copy_in) {
         surplus_ = static_cast<std::uint32_t>(early_sync_count());
     }
@@ -259,13 +259,13 @@ step reply_ledger::complete_sync()
         // Each ReadyForQuery counts for one that had to come, as long as there is one.
         surplus_ = std::min(surplus_, static_cast<std::uint32_t>(sync_run(0)));
     }
-    // It was a Sync that the failed COPY had not swallowed: the unit has ended.
-    if (size_ == 0 || is_all_optional()) unit_open_ = false;
+    // It was a Sync that the failed COPY had not swallowed: the request has ended.
+    if (size_ == 0 || is_all_optional()) request_open_ = false;
     return made;
 }
 
 /// The oldest expectation, an extended message, has failed.
-step reply_ledger::fail_unit()
+step reply_ledger::fail_request()
 {
     const std::size_t early_count = state_ == state::copy_in ? early_sync_count() : 0;
     step made = complete_front();
@@ -273,7 +273,7 @@ step reply_ledger::fail_unit()
     if (early_count != 0) {
         surplus_ = static_cast<std::uint32_t>(early_count);
         // All of them may have been swallowed: the server may wait for one more.
-        if (early_count == size_) unit_open_ = true;
+        if (early_count == size_) request_open_ = true;
         return made;
     }
     while (size_ != 0 && at(0).kind != expected_kind::sync) skip_front();
@@ -302,8 +302,8 @@ bool reply_ledger::end_copy_in()
         for (std::size_t left = count; left > 1; --left) skip_front();
         skipped_.push_back(at(0));
         at(0) = copying;
-        // The unit has lost its Sync.
-        if (size_ == 1 && copying.kind == expected_kind::execute) unit_open_ = true;
+        // The request has lost its Sync.
+        if (size_ == 1 && copying.kind == expected_kind::execute) request_open_ = true;
     }
     --at(0).copy_end_count;
     return true;

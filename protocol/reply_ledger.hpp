@@ -114,7 +114,10 @@ public:
     std::size_t size() const { return size_; }
 
     /// Nothing is owed for certain, and no extended message waits for its Sync.
-    bool is_idle() const { return !unit_open_ && !skipping_ && (size_ == 0 || is_all_optional()); }
+    bool is_idle() const
+    {
+        return !request_open_ && !skipping_ && (size_ == 0 || is_all_optional());
+    }
 
     /// Everything that was sent so far has been answered, though a Sync may still have to follow.
     bool is_settled() const { return size_ == 0 || is_all_optional(); }
@@ -124,7 +127,7 @@ public:
     bool may_owe_more() const { return size_ != 0 && is_all_optional(); }
 
     /// An extended message was sent and no Sync (nor Query) after it.
-    bool awaits_sync() const { return unit_open_ || skipping_; }
+    bool awaits_sync() const { return request_open_ || skipping_; }
 
     /// The server dropped, or drops, all up to the next Sync, which has not been sent yet.
     bool is_skipping() const { return skipping_; }
@@ -174,7 +177,7 @@ private:
     step advance(state next);
     step complete_front();
     step complete_sync();
-    step fail_unit();
+    step fail_request();
     /// A CopyDone or CopyFail was sent behind a message that is not answered yet.
     bool has_copy_end() const;
     bool copy_goes_on(char type);
@@ -215,7 +218,7 @@ private:
     /// Of the Syncs at the head of the queue (behind a failed query), so many may stay unanswered.
     std::uint32_t surplus_ = 0;
     state state_ = state::fresh;
-    bool unit_open_ = false;
+    bool request_open_ = false;
     bool skipping_ = false;
 };
 

@@ -280,7 +280,7 @@ void add_statement_metrics(metrics_page& page, const core::operations& proxy,
     page.begin("pgtorii_server_query_seconds", "histogram", "Query duration by server and route.");
     for (const auto& [node, id] : nodes) {
         for (const auto where : {routing::target::primary, routing::target::balanced}) {
-            const auto durations = proxy.cluster()->figures().units(node->id, where);
+            const auto durations = proxy.cluster()->figures().request_times(node->id, where);
             if (durations.total() > 0)
                 page.add({{"server", id}, {"route", routing::name_of(where)}}, durations);
         }

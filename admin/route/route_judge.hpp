@@ -47,7 +47,7 @@ struct verdict {
 };
 
 /// Runs the statements of many sessions through the routing of one configuration, as if each had
-/// been sent to pgtorii, alone in its unit, and had succeeded unless the log says otherwise. All
+/// been sent to pgtorii, in its own request, and had succeeded unless the log says otherwise. All
 /// decisions are routing's own. Bounded: of sessions that are open at once the one that was silent
 /// longest is forgotten.
 class judge {

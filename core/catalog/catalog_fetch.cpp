@@ -38,7 +38,7 @@ std::string_view query_of_kind(entry_kind kind)
     return {};
 }
 
-std::string_view catalog_encoding(const server_link& link)
+std::string_view catalog_encoding(const server_connection& link)
 {
     for (const auto& [name, value] : link.parameters) {
         if (name == "server_encoding" && (value == "SQL_ASCII" || value == "MULE_INTERNAL"))
@@ -59,7 +59,7 @@ void reset_user(internal_connection& connection)
 
 /// Returns SQL for the settings under which names are read. A rollback to the savepoint undoes
 /// them.
-std::string name_settings(const server_link& link)
+std::string name_settings(const server_connection& link)
 {
     return fmt::format(
         "SET LOCAL search_path = pg_catalog, pg_temp; SET LOCAL client_encoding = {}",

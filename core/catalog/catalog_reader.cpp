@@ -160,7 +160,8 @@ task<catalog_reader::outcome> catalog_reader::connect(const lookup_request& requ
     // Commit regularly, because the transaction holds locks on catalogs.
     if (clock::now() - committed_at_ > std::chrono::milliseconds{100}) co_await commit();
     const auto* const link = connection_.link();
-    if (link && link->home() == request.pool && link->node() == node_) co_return std::nullopt;
+    if (link && link->owning_pool() == request.pool && link->node() == node_)
+        co_return std::nullopt;
     co_await commit();
     connection_.release();
     if (node_ < 0)
@@ -362,7 +363,7 @@ bool catalog_reader::expects_more_lookups()
     constexpr std::size_t long_burst_count = 100;
     if (!connection_.link()) return false;
     const auto count = catalog_.lookups.count_burst();
-    const auto& pool = *connection_.link()->home();
+    const auto& pool = *connection_.link()->owning_pool();
     return (count > burst_count_min && home_.links.is_over_limit(pool, node_)) ||
            (count > long_burst_count && !link_pool::has_waiters(pool));
 }

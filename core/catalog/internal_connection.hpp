@@ -46,7 +46,7 @@ public:
     /// Works like open(), but waits a moment if a connection limit is reached.
     runtime::task<outcome> open_with_retry(std::shared_ptr<pool> target, int node);
     /// Returns null if no connection is checked out.
-    server_link* link() const { return link_.get(); }
+    server_connection* link() const { return link_.get(); }
 
     // These collect messages for the next exchange().
     void query(std::string_view sql, std::uint32_t tag = 0);
@@ -81,7 +81,7 @@ private:
     runtime::deadline deadline_;
     std::shared_ptr<pool> pool_;
     link_pool::look_up_turn slot_ = link_pool::look_up_turn::none;
-    std::unique_ptr<server_link> link_;
+    std::unique_ptr<server_connection> link_;
     protocol::message_buffer out_;
     std::vector<std::byte> received_;
 };

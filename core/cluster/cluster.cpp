@@ -124,7 +124,7 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
 
 cluster::~cluster() = default;
 
-std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
+std::unique_ptr<cluster_context> cluster::make_context(worker_context& home)
 {
     cluster_services shared{
         .cache = cache_.get(),
@@ -301,7 +301,7 @@ awaitable<> cluster::watch_stopping_primary()
         if (const int node = stopping_.node(); node != stopping_.spared_node()) {
             on_each_context([this, node](cluster_context& context) {
                 context.idle.drop_if(
-                    [node](const server_link& link) { return link.node() == node; });
+                    [node](const server_connection& link) { return link.node() == node; });
                 pool_.drop_node(node);
             });
         }
@@ -346,7 +346,8 @@ void cluster::renew_connections()
 {
     pool_.renew();
     on_each_context([this](cluster_context& context) {
-        context.idle.drop_if([this](const server_link& link) { return pool_.is_outdated(link); });
+        context.idle.drop_if(
+            [this](const server_connection& link) { return pool_.is_outdated(link); });
     });
 }
 
@@ -377,8 +378,9 @@ std::size_t cluster::recall_slots(slot_recall wanted, const std::function<void()
 void cluster::leave_database(const std::string& database)
 {
     on_each_context([this, database](cluster_context& context) {
-        context.idle.drop_if(
-            [&database](const server_link& link) { return link.home()->database == database; });
+        context.idle.drop_if([&database](const server_connection& link) {
+            return link.owning_pool()->database == database;
+        });
         // Close the shared pool's connections second: until now this worker may have released
         // connections to it.
         pool_.leave_database(database, context.loop.now());

@@ -47,7 +47,7 @@ public:
     struct process_parts {
         boost::asio::io_context& control;
         runtime::task_group& tasks;  ///< Cancelled at the end of the shutdown.
-        const gate_services& services;
+        const process_services& services;
         ha::watchdog* watchdog;  ///< Null if use_watchdog is off.
         /// Returns when every worker has run what was posted to it before.
         std::function<runtime::awaitable<>()> synchronize_workers;
@@ -60,7 +60,7 @@ public:
 
     /// Creates a worker thread's cluster_context, before start(). The caller keeps it until all
     /// workers have stopped.
-    std::unique_ptr<cluster_context> make_context(session_home& home);
+    std::unique_ptr<cluster_context> make_context(worker_context& home);
     void start();
     bool is_failing_over() const { return failover_->has_unfinished_work(); }
     /// The first step of stopping: ends recovery and failover, which need the watchdog.

@@ -207,8 +207,8 @@ awaitable<bool> cluster::wait_until_unused(std::string database, std::function<b
         // Closes the server connections that have become idle since the last pass.
         pool_.drop_parked(database);
         on_each_context([database](cluster_context& context) {
-            context.idle.drop_if([&database](const server_link& link) {
-                return database.empty() || link.home()->database == database;
+            context.idle.drop_if([&database](const server_connection& link) {
+                return database.empty() || link.owning_pool()->database == database;
             });
         });
         if (pool_.link_count_of(database) == 0) co_return true;

@@ -33,7 +33,8 @@ void cluster::clear_statistics(int node)
     status_.counters.clear(node);
     for (int worker = 0; auto* const each : contexts_) {
         each->loop.post([&figures = process_.services.figures.of_worker(worker++), node] {
-            for (auto& durations : figures.units[static_cast<std::size_t>(node)]) durations.clear();
+            for (auto& durations : figures.request_times[static_cast<std::size_t>(node)])
+                durations.clear();
         });
     }
 }

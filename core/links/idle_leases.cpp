@@ -18,13 +18,13 @@ constexpr std::size_t look_count_max = 8;
 /// How much longer than others a reserved connection stays unused.
 constexpr std::chrono::seconds reserved_idle_max{30};
 
-bool has_settings(const server_link& link, const idle_leases::wish& what)
+bool has_settings(const server_connection& link, const idle_leases::wish& what)
 {
     return link.application_name == what.application_name && link.custom_names == what.known &&
            session_settings::are_equal(link.settings, what.settings);
 }
 
-int budget_of(const server_link& link)
+int budget_of(const server_connection& link)
 {
     return link.slot.account->server();
 }
@@ -64,7 +64,7 @@ void idle_leases::put(link_ptr link, session_key kept_for)
     if (spare_.empty()) spare_.emplace_back();
     const auto made = spare_.begin();
     leases_.splice(leases_.end(), spare_, made);
-    index_of(*link->home(), account.server()).push_back(made);
+    index_of(*link->owning_pool(), account.server()).push_back(made);
     *made = {std::move(link), kept_for};
     ++counts_[index_of_budget(account.server())];
     if (!is_wanted && account.is_contended() && !is_reserved(*made)) release(made);
@@ -73,13 +73,13 @@ void idle_leases::put(link_ptr link, session_key kept_for)
 /// Returns true if the link must not even go to a waiting client.
 bool idle_leases::is_reserved(const lease& which) const
 {
-    return which.kept_for != session_key{} && which.link->home()->reserves_for_currval &&
+    return which.kept_for != session_key{} && which.link->owning_pool()->reserves_for_currval &&
            loop_.now() < which.link->returned_at + fixed_limits.currval_reservation;
 }
 
 /// Returns true if a contended slot may wait a moment for its pool's next transaction. Beside a
 /// pool that takes all it can, a small one would otherwise queue and reconnect each time.
-bool idle_leases::may_linger(const server_link& link)
+bool idle_leases::may_linger(const server_connection& link)
 {
     if (link.slot.account->has_backlog() ||
         loop_.now() >= link.returned_at + fixed_limits.slot_linger ||
@@ -174,7 +174,7 @@ void idle_leases::list_kept(const pool& of, session_key session, std::vector<lin
     if (kept != leases_.end()) into.push_back(kept->link->facts());
 }
 
-link_list idle_leases::borrow_list()
+connection_list idle_leases::borrow_list()
 {
     if (lists_.empty()) return {};
     auto list = std::move(lists_.back());
@@ -186,7 +186,7 @@ link_list idle_leases::borrow_list()
 /// that is on its way back.
 idle_leases::link_ptr idle_leases::remove(lease_list::iterator which)
 {
-    auto& present = index_of(*which->link->home(), budget_of(*which->link));
+    auto& present = index_of(*which->link->owning_pool(), budget_of(*which->link));
     if (present.back() == which) {
         present.pop_back();
     } else {
@@ -250,7 +250,7 @@ void idle_leases::release_unkept()
 void idle_leases::release_unreserved()
 {
     release_if([](const lease& each) {
-        return each.kept_for == session_key{} || !each.link->home()->reserves_for_currval;
+        return each.kept_for == session_key{} || !each.link->owning_pool()->reserves_for_currval;
     });
 }
 
@@ -264,7 +264,7 @@ void idle_leases::release_misplaced(int primary)
 void idle_leases::release_until_parked(const pool& of, int node)
 {
     release_if([&](const lease& each) {
-        return each.link->home().get() == &of && each.link->node() == node &&
+        return each.link->owning_pool().get() == &of && each.link->node() == node &&
                each.kept_for == session_key{} && !owner_.has_parked(of, node);
     });
 }
@@ -283,7 +283,7 @@ void idle_leases::release_unused_since(clock::time_point then)
     if (lists_.size() > leases_.size()) lists_.resize(leases_.size());
 }
 
-void idle_leases::drop_if(const std::function<bool(const server_link&)>& is_wrong)
+void idle_leases::drop_if(const std::function<bool(const server_connection&)>& is_wrong)
 {
     for (auto each = leases_.begin(); each != leases_.end();) {
         if (const auto which = each++; is_wrong(*which->link)) take(which);

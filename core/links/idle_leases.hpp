@@ -24,7 +24,7 @@ namespace pgtorii::core {
 /// One worker's; only `count` is for others.
 class idle_leases {
 public:
-    using link_ptr = std::unique_ptr<server_link>;
+    using link_ptr = std::unique_ptr<server_connection>;
 
     idle_leases(link_pool& owner, runtime::worker& loop);
     ~idle_leases();
@@ -55,8 +55,8 @@ public:
 
     /// Lends the memory of an empty list, so that a checkout allocates none, and an idle session
     /// holds none.
-    link_list borrow_list();
-    void return_list(link_list&& empty) { lists_.push_back(std::move(empty)); }
+    connection_list borrow_list();
+    void return_list(connection_list&& empty) { lists_.push_back(std::move(empty)); }
 
     /// Releases the longest unused slot that counts against `limit`. Returns false if there is
     /// none.
@@ -75,7 +75,7 @@ public:
     /// Those that nobody has wanted since `then`.
     void release_unused_since(clock::time_point then);
     /// Closes the links for which `is_wrong`.
-    void drop_if(const std::function<bool(const server_link&)>& is_wrong);
+    void drop_if(const std::function<bool(const server_connection&)>& is_wrong);
 
     /// Any thread; see budget_account::is_contended.
     std::size_t count(int server) const { return counts_[index_of_budget(server)]; }
@@ -91,7 +91,7 @@ private:
 
     lease_index& index_of(const pool& of, int server);
     bool is_reserved(const lease& which) const;
-    bool may_linger(const server_link& link);
+    bool may_linger(const server_connection& link);
     runtime::task<> end_lingering();
     void release_if(const std::function<bool(const lease&)>& is_due);
     void release(lease_list::iterator which);
@@ -104,7 +104,7 @@ private:
     runtime::event_set nobody_;
     lease_list leases_;  // the newest at the back
     lease_list spare_;   // nodes to be used again
-    std::vector<link_list> lists_;
+    std::vector<connection_list> lists_;
     std::unordered_map<const pool*, std::vector<lease_index>> by_pool_;  // and by budget
     std::array<std::atomic<std::size_t>, budget_count_max> counts_{};
     runtime::event_set linger_events_;

@@ -24,7 +24,7 @@ server_place link_home::place_of(int node) const
     return {target.addresses, target.certificate_name(), tls.servers};
 }
 
-server_place link_home::place_of(const server_link& link) const
+server_place link_home::place_of(const server_connection& link) const
 {
     auto place = place_of(link.node());
     place.addresses.assign(1, link.address);

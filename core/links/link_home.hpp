@@ -45,7 +45,7 @@ public:
     /// does not resolve.
     server_place place_of(int node) const;
     /// Returns the endpoint of an open connection. A cancel request must reach the same server.
-    server_place place_of(const server_link& link) const;
+    server_place place_of(const server_connection& link) const;
     /// Delivers the SCRAM keys of a password for a server's salt: at once if they are cached, and
     /// otherwise from a background thread.
     void derive_keys(const credential_ptr& known, const protocol::scram_client::derivation& wanted,

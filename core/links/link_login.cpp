@@ -37,28 +37,28 @@ constexpr std::string_view recovery_question =
     "SELECT WHERE pg_catalog.pg_is_in_recovery()";
 
 /// Zero: not told, or a replication connection, which is asked nothing.
-int major_of(const server_link& link)
+int major_of(const server_connection& link)
 {
     int major = 0;
     for (const auto& [name, value] : link.parameters) {
         if (name == "server_version")
             std::from_chars(value.data(), value.data() + value.size(), major);
     }
-    return protocol::startup_value(link.home()->key, "replication") ? 0 : major;
+    return protocol::startup_value(link.owning_pool()->key, "replication") ? 0 : major;
 }
 
-bool may_have_login_trigger(const server_link& link)
+bool may_have_login_trigger(const server_connection& link)
 {
     return link.major_version >= 17;
 }
 
-std::string end_point_of(const server_link& link)
+std::string end_point_of(const server_connection& link)
 {
     if (!link.transport.tls()) return {};
     return std::string{protocol::as_text(link.transport.tls()->server_end_point())};
 }
 
-bool is_private_link(const server_link& link)
+bool is_private_link(const server_connection& link)
 {
     return link.transport.tls() ||
            reinterpret_cast<const sockaddr*>(link.address.storage.data())->sa_family == AF_UNIX;
@@ -75,10 +75,10 @@ std::optional<challenge> challenge_of(const protocol::authentication_message& as
 
 }  // namespace
 
-link_login::link_login(server_link& link, std::string_view user, bool relays)
+link_login::link_login(server_connection& link, std::string_view user, bool relays)
     : link_(link),
       user_(user),
-      secret_(link.home()->credential),
+      secret_(link.owning_pool()->credential),
       relays_(relays),
       proof_(end_point_of(link))
 {
@@ -281,7 +281,7 @@ link_login::step link_login::on_challenge(std::span<const std::byte> body)
 link_login::step link_login::prove(const protocol::authentication_message& asked)
 {
     if (asked.is(protocol::authentication_code::cleartext_password) &&
-        link_.home()->credential == credential::of_command() && !is_private_link(link_)) {
+        link_.owning_pool()->credential == credential::of_command() && !is_private_link(link_)) {
         outcome_ = {};
         outcome_.what = opening::outcome::refused;
         outcome_.error = {.severity = "FATAL",

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/links/link_opening.hpp"
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/settings/login_attempts.hpp"
 #include "ha/view/identity_check.hpp"
 #include "protocol/login_proof.hpp"
@@ -36,7 +36,7 @@ public:
     /// `relays`: without a credential, challenges that a client can answer as they are, which are
     /// those of md5 and SCRAM, are passed to him. Else a server that asks for a secret is of no
     /// use.
-    link_login(server_link& link, std::string_view user, bool relays);
+    link_login(server_connection& link, std::string_view user, bool relays);
 
     /// Replaces the pool's credential. Call it before feed().
     void use(credential_ptr secret) { secret_ = std::move(secret); }
@@ -70,7 +70,7 @@ private:
     /// The longest message that a server may send during login.
     static constexpr std::size_t message_bytes_max = 1024 * 1024;
 
-    server_link& link_;
+    server_connection& link_;
     std::string_view user_;
     credential_ptr secret_;
     bool relays_;

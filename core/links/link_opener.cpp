@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-link_opener::link_opener(link_home& home, server_link& link,
+link_opener::link_opener(link_home& home, server_connection& link,
                          const server_dial::listener& dial_events, std::uint32_t secret_event,
                          std::string packet, std::string_view user, bool relays)
     : home_(home),
@@ -17,7 +17,7 @@ link_opener::link_opener(link_home& home, server_link& link,
       packet_(std::move(packet)),
       user_(user),
       relays_challenges_(relays),
-      secrets_(credential::for_servers(link.home()->credential)),
+      secrets_(credential::for_servers(link.owning_pool()->credential)),
       dial_(std::in_place, link.transport, dial_events, home.place_of(link.node()))
 {
     const auto id = static_cast<std::size_t>(link.node());
@@ -29,11 +29,11 @@ link_opener::link_opener(link_home& home, server_link& link,
 
 link_opener::step link_opener::go_on()
 {
-    if (!std::exchange(has_begun_, true) && link_.home()->family) {
+    if (!std::exchange(has_begun_, true) && link_.owning_pool()->family) {
         begin_attempts();
         // The pool's own password has been rejected before, so it comes second.
         if (const auto own = secrets_.current;
-            link_.home()->login.is_retired() && use_newest_password())
+            link_.owning_pool()->login.is_retired() && use_newest_password())
             secrets_.previous = own;
     }
     for (;;) {
@@ -44,7 +44,7 @@ link_opener::step link_opener::go_on()
         is_closing_ = true;
     }
     if (outcome_.rejects_user() && link_.node() == home_.view->primary)
-        home_.links.retire(*link_.home());
+        home_.links.retire(*link_.owning_pool());
     note_password();
     if (outcome_.what != opening::outcome::ready) return step::over;
     update_pool_after_login();
@@ -71,14 +71,14 @@ link_opener::step link_opener::fail(std::string why)
 
 void link_opener::note_growth(bool is_possible)
 {
-    link_pool::note_growth(*link_.home(), is_possible);
+    link_pool::note_growth(*link_.owning_pool(), is_possible);
     outcome_.has_stopped_growth = !is_possible;
 }
 
 void link_opener::update_pool_after_login()
 {
     if (!home_.links.note_login(link_, link_.node() == home_.view->primary)) return;
-    const auto& of = *link_.home();
+    const auto& of = *link_.owning_pool();
     runtime::log::write(
         config::message_level::log,
         {.process_kind = "CHILD", .user = of.user, .database = of.database},

@@ -33,7 +33,7 @@ public:
     /// `packet` is the startup message. The event `secret_event` is raised when SCRAM keys or a
     /// password arrive. With `relays`, the server's challenges go to the client if the pool has no
     /// credential. All arguments except the packet must outlive this object.
-    link_opener(link_home& home, server_link& link, const server_dial::listener& dial_events,
+    link_opener(link_home& home, server_connection& link, const server_dial::listener& dial_events,
                 std::uint32_t secret_event, std::string packet, std::string_view user, bool relays);
 
     /// Accepts the role and defaults that the server gives, and moves the connection to the pool
@@ -75,7 +75,7 @@ private:
     step fail(std::string why);
 
     link_home& home_;
-    server_link& link_;
+    server_connection& link_;
     server_dial::listener dial_events_;
     std::uint32_t secret_event_;
     std::string packet_;

@@ -8,7 +8,7 @@ namespace pgtorii::core {
 
 void link_opener::begin_attempts()
 {
-    const auto& of = link_.home();
+    const auto& of = link_.owning_pool();
     auto& links = home_.links;
     login_attempts::request options{.history = of->family->history,
                                     .node = link_.node(),
@@ -48,7 +48,7 @@ bool link_opener::evaluate_login()
     const auto& found = attempts_->found();
     if (!found) return true;
     const bool is_primary = link_.node() == home_.view->primary;
-    home_.links.note_defaults(link_.home(), found, is_primary, attempts_->began());
+    home_.links.note_defaults(link_.owning_pool(), found, is_primary, attempts_->began());
     if (verdict == impossible) {
         outcome_.what = opening::outcome::other_defaults;
         outcome_.error = {
@@ -60,7 +60,7 @@ bool link_opener::evaluate_login()
             .hint = "Reconnect to get the current ones."};
     } else if (is_for_new_session_) {
         home_.links.move_to_sibling(link_, attempts_->wanted());
-    } else if (attempts_->wanted()->id() != link_.home()->defaults_id) {
+    } else if (attempts_->wanted()->id() != link_.owning_pool()->defaults_id) {
         home_.links.move_to_successor(link_, attempts_->wanted());
     }
     if (is_primary) note_growth(verdict != impossible);
@@ -91,7 +91,7 @@ void link_opener::note_settings()
     link_.keepalive = query.keepalive();
     link_.defaults_to_read_committed = query.isolation() == "read committed";
     if (link_.defaults_to_read_committed && !is_primary && home_.view->primary >= 0)
-        link_.isolation = link_isolation::read_committed;
+        link_.isolation = connection_isolation::read_committed;
 }
 
 }  // namespace pgtorii::core

@@ -58,8 +58,9 @@ bool link_opener::retry_with_previous_password()
 /// password of its role is known.
 bool link_opener::use_newest_password()
 {
-    if (is_for_new_session_ || command_ || !secrets_.current || !link_.home()->family) return false;
-    auto newest = home_.links.newest_password(*link_.home());
+    if (is_for_new_session_ || command_ || !secrets_.current || !link_.owning_pool()->family)
+        return false;
+    auto newest = home_.links.newest_password(*link_.owning_pool());
     const auto equals = [&newest](const credential_ptr& other) {
         return other && other->fingerprint() == newest->fingerprint();
     };
@@ -80,7 +81,7 @@ bool link_opener::retry_with_newest_password()
 /// Records in the pool how the login has ended.
 void link_opener::note_password()
 {
-    const auto& of = link_.home();
+    const auto& of = link_.owning_pool();
     const bool is_own = !newest_password_ || secrets_.current != newest_password_;
     const bool is_proven = outcome_.is_proven;
     outcome_.is_proven &= is_own;  // nothing is proven about the password of the pool's clients

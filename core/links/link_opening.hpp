@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/login/credential.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "protocol/pg_error.hpp"

@@ -33,7 +33,7 @@ std::string who_and_where(const pool& of)
 }
 
 /// Stands for the reported parameters that ALTER ROLE and ALTER DATABASE can change.
-std::size_t hash_of_reported(const server_link& link)
+std::size_t hash_of_reported(const server_connection& link)
 {
     std::string text;
     for (const auto& [name, value] : link.parameters) {
@@ -89,11 +89,11 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
     return current;
 }
 
-std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_names* known,
-                                             bool* has_passed_over)
+std::unique_ptr<server_connection> link_pool::take(pool& from, int node, const custom_names* known,
+                                                   bool* has_passed_over)
 {
     for (;;) {
-        std::unique_ptr<server_link> link;
+        std::unique_ptr<server_connection> link;
         {
             const std::lock_guard guard{mutex_};
             const auto found = from.parked.find(node);
@@ -127,18 +127,18 @@ bool link_pool::has_link(const pool& of, int node) const
 }
 
 /// The caller holds the mutex, and destroys `dropped` without it.
-void link_pool::renew_pool(pool& of, link_list& dropped)
+void link_pool::renew_pool(pool& of, connection_list& dropped)
 {
     of.generation_min = generation_.fetch_add(1, std::memory_order_relaxed) + 1;
     for (auto& [node, links] : of.parked) std::ranges::move(links, std::back_inserter(dropped));
     of.parked.clear();
 }
 
-bool link_pool::note_login(server_link& link, bool is_primary)
+bool link_pool::note_login(server_connection& link, bool is_primary)
 {
-    auto& home = *link.home();
+    auto& home = *link.owning_pool();
     const auto reported = hash_of_reported(link);
-    link_list dropped;
+    connection_list dropped;
     const std::lock_guard guard{mutex_};
     if (!link.residue.has(residue::login_trigger)) {
         auto& known = home.reported.try_emplace(link.node(), reported).first->second;
@@ -229,9 +229,9 @@ void link_pool::retire(const core::credential& gone, std::string_view user)
     }
 }
 
-void link_pool::note_password(const server_link& link, const credential_ptr& accepted)
+void link_pool::note_password(const server_connection& link, const credential_ptr& accepted)
 {
-    const auto& of = *link.home();
+    const auto& of = *link.owning_pool();
     const std::lock_guard guard{mutex_};
     auto& known = passwords_[of.user];
     if (link.connected_at < known.at) return;
@@ -264,14 +264,15 @@ bool link_pool::is_in_service(const std::weak_ptr<pool>& which, clock::time_poin
 void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
                        std::size_t kept_count, std::chrono::seconds age_limit)
 {
-    const auto is_old = [&](const server_link& link) {
+    const auto is_old = [&](const server_connection& link) {
         // By its own number, so that links of one moment go one after the other.
         constexpr unsigned steps = 100;
         const auto less = life_time * (link.backend_pid % steps) / (10 * steps);
         return life_time.count() > 0 && link.returned_at + life_time - less <= now;
     };
-    link_list expired;  // declared before the guard, so destroyed after it
-    const auto take_old = [&](std::deque<std::unique_ptr<server_link>>& links, std::size_t kept) {
+    connection_list expired;  // declared before the guard, so destroyed after it
+    const auto take_old = [&](std::deque<std::unique_ptr<server_connection>>& links,
+                              std::size_t kept) {
         for (auto link = links.begin(); link != links.end();) {
             if (!(links.size() > kept && is_old(**link)) && !(*link)->is_too_old(age_limit, now)) {
                 ++link;
@@ -312,7 +313,7 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
 void link_pool::drop_ended()
 {
     std::vector<pollfd> sockets;
-    std::vector<const server_link*> owners;
+    std::vector<const server_connection*> owners;
     {
         const std::lock_guard guard{mutex_};
         for (const auto& [name, each] : pools_) {
@@ -327,12 +328,12 @@ void link_pool::drop_ended()
     // Without the mutex, for there may be thousands. Some may have been taken or closed by now, so
     // what this finds is looked at again.
     if (sockets.empty() || ::poll(sockets.data(), sockets.size(), 0) <= 0) return;
-    std::vector<const server_link*> suspects;
+    std::vector<const server_connection*> suspects;
     for (std::size_t i = 0; i < sockets.size(); ++i) {
         if (sockets[i].revents != 0) suspects.push_back(owners[i]);
     }
     std::ranges::sort(suspects, std::less<>{});
-    link_list ended;  // declared before the guard, so destroyed after it
+    connection_list ended;  // declared before the guard, so destroyed after it
     const std::lock_guard guard{mutex_};
     for (auto& [name, each] : pools_) {
         for (auto& [node, links] : each->parked) {
@@ -379,7 +380,7 @@ void link_pool::note_refused(pool& of)
 
 void link_pool::drop_node(int node)
 {
-    link_list dropped;
+    connection_list dropped;
     const std::lock_guard guard{mutex_};
     for (auto& [key, each] : pools_) {
         const auto found = each->parked.find(node);
@@ -391,7 +392,7 @@ void link_pool::drop_node(int node)
 
 void link_pool::leave_database(std::string_view database, clock::time_point now)
 {
-    link_list dropped;
+    connection_list dropped;
     const std::lock_guard guard{mutex_};
     for (auto& [key, each] : pools_) {
         if (each->database != database) continue;
@@ -406,7 +407,7 @@ void link_pool::leave_database(std::string_view database, clock::time_point now)
 
 void link_pool::drop_parked(std::string_view database)
 {
-    link_list dropped;
+    connection_list dropped;
     const std::lock_guard guard{mutex_};
     for (auto& [key, each] : pools_) {
         if (!database.empty() && each->database != database) continue;
@@ -418,7 +419,7 @@ void link_pool::drop_parked(std::string_view database)
 
 void link_pool::renew()
 {
-    link_list dropped;
+    connection_list dropped;
     const std::lock_guard guard{mutex_};
     for (auto& [key, each] : pools_) renew_pool(*each, dropped);
 }

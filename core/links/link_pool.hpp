@@ -2,7 +2,7 @@
 
 #include "core/links/login_queue.hpp"
 #include "core/links/pool_budget.hpp"
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/login/credential.hpp"
 #include "core/login/login_status.hpp"
 #include "core/settings/login_history.hpp"
@@ -39,7 +39,7 @@ struct welcome {
     std::size_t name_at = 0;
 };
 
-using link_list = std::vector<std::unique_ptr<server_link>>;
+using connection_list = std::vector<std::unique_ptr<server_connection>>;
 
 /// What the pools share that differ only in their defaults. Guarded as a pool is.
 struct pool_family {
@@ -72,7 +72,7 @@ struct pool_origin {
 struct pool : pool_origin {
     std::size_t link_count = 0;                        ///< Parked, leased and opening.
     std::unordered_map<int, std::size_t> link_counts;  ///< The same by node.
-    std::unordered_map<int, std::deque<std::unique_ptr<server_link>>>
+    std::unordered_map<int, std::deque<std::unique_ptr<server_connection>>>
         parked;  ///< By node; the newest at the back.
     /// Set when a server let this user in, by the credential or without asking. While it is there,
     /// and not too old, a login needs no server.
@@ -90,7 +90,7 @@ struct pool : pool_origin {
     bool is_superseded() const { return family && family->current_id != defaults_id; }
     /// See link_pool::note_growth(). Any thread.
     bool cannot_grow() const { return cannot_grow_; }
-    /// The server_link::cache_version of its last login at the primary. Any thread.
+    /// The server_connection::cache_version of its last login at the primary. Any thread.
     std::atomic<std::uint64_t> cache_version{0};
     /// That version has changed, so a standby that differs may not have reloaded yet. Any thread.
     bool has_new_configuration() const { return has_new_configuration_; }
@@ -125,7 +125,7 @@ struct waiting_session : slot_request {
     std::function<void(bool is_here)> wake;
     bool accepts_link = true;
     /// May come with the slot. It is still watched on the session's worker.
-    std::unique_ptr<server_link> link;
+    std::unique_ptr<server_connection> link;
     bool is_rejected = false;
     /// Once this is false, only the session uses this object.
     std::atomic<bool> is_queued{false};
@@ -216,8 +216,9 @@ public:
 
     /// A parked link of this pool and node that is alive, or null: the caller makes one. `known`:
     /// only one whose server knows no other custom settings.
-    std::unique_ptr<server_link> take(pool& from, int node, const custom_names* known = nullptr,
-                                      bool* has_passed_over = nullptr);
+    std::unique_ptr<server_connection> take(pool& from, int node,
+                                            const custom_names* known = nullptr,
+                                            bool* has_passed_over = nullptr);
     bool has_parked(const pool& of, int node) const;
     /// Returns true if the extra turns have opened more connections to `node` than may stay.
     bool is_over_limit(const pool& of, int node);
@@ -225,15 +226,16 @@ public:
     bool has_link(const pool& of, int node) const;
     /// Returns a new, unconnected link, which counts from now on. Needs a slot. Closes parked links
     /// to stay within the limits. Returns null if that fails and the extra connections are in use.
-    std::unique_ptr<server_link> make(const std::shared_ptr<pool>& home, int node);
+    std::unique_ptr<server_connection> make(const std::shared_ptr<pool>& home, int node);
     /// Parks a clean link and releases its slot, or passes both to a session of the same worker.
     /// The caller has detached its session's state from it. A link beyond the limits is closed.
-    void put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up = false);
+    void put(std::unique_ptr<server_connection> link, clock::time_point now,
+             bool is_of_look_up = false);
 
     /// Takes note of a link that has just logged in; `is_primary`: at the primary. Returns true if
     /// it is the first to show that its pool has a login event trigger. The pool's older links
     /// and its welcome go then, and also if the server reports other parameters than before.
-    bool note_login(server_link& link, bool is_primary);
+    bool note_login(server_connection& link, bool is_primary);
 
     // Roles and defaults: link_pool_defaults.cpp
     /// Returns the pool of this family that new sessions join.
@@ -247,16 +249,16 @@ public:
     /// defaults.
     static void note_growth(pool& of, bool is_possible) { of.cannot_grow_ = !is_possible; }
     /// Moves a new link to the pool of its family that has these defaults. The slot stays valid.
-    void move_to_sibling(server_link& link, const login_defaults_ptr& defaults);
+    void move_to_sibling(server_connection& link, const login_defaults_ptr& defaults);
     /// The same for a link that has got new values for defaults that could not be restored. The
     /// sessions of its former pool follow when they need a connection.
-    void move_to_successor(server_link& link, const login_defaults_ptr& defaults);
+    void move_to_successor(server_connection& link, const login_defaults_ptr& defaults);
     /// Returns the pool that they follow to, or null.
     std::shared_ptr<pool> successor_of(const pool& of);
     void set_role_name(const pool& of, std::string name);
     std::string role_name_of(const pool& of) const;
     /// Takes login_query::result_settings() of a new link.
-    void note_result_settings(server_link& link, std::uint64_t hash, bool is_primary);
+    void note_result_settings(server_connection& link, std::uint64_t hash, bool is_primary);
     /// Returns true if a login would rely on defaults that were last checked before `since`.
     bool needs_defaults_check(const pool& of, clock::time_point since) const;
     /// Closes an idle connection to `node` from another pool of the same user. `includes_own`: one
@@ -290,7 +292,7 @@ public:
     /// The same for all pools of a credential.
     void retire(const core::credential& gone, std::string_view user);
     /// Records that the primary has accepted this password of the link's role.
-    void note_password(const server_link& link, const credential_ptr& accepted);
+    void note_password(const server_connection& link, const credential_ptr& accepted);
     /// Returns the password that the primary has accepted last for the pool's role, or null. It is
     /// for sessions that are open already, and must never admit a client.
     credential_ptr newest_password(const pool& of) const;
@@ -328,9 +330,9 @@ public:
     /// more.
     void renew();
     /// A link of before the last renewal of its pool, or one with a login event trigger.
-    bool is_outdated(const server_link& link) const
+    bool is_outdated(const server_connection& link) const
     {
-        return link.generation < link.home()->generation_min.load(std::memory_order_relaxed);
+        return link.generation < link.owning_pool()->generation_min.load(std::memory_order_relaxed);
     }
 
     /// Of all parked links, in no order. For SHOW.
@@ -352,19 +354,19 @@ public:
     std::size_t parked_count() const;
 
 private:
-    friend class server_link;
+    friend class server_connection;
 
-    /// For ~server_link.
-    void forget(server_link& gone);
+    /// For ~server_connection.
+    void forget(server_connection& gone);
     std::shared_ptr<pool> sibling(const pool& of, const login_defaults_ptr& defaults);
     std::shared_ptr<pool> current_sibling(const std::shared_ptr<pool>& of);
     bool has_recent_defaults(const pool_family& family, clock::time_point now) const;
-    void renew_pool(pool& of, link_list& dropped);
-    bool evict_for(const budget_account& account, std::ptrdiff_t change, link_list& closed);
-    bool evict_oldest(const budget_limit* limit, int node, link_list& closed);
-    void evict_surplus(link_list& closed);
-    bool must_close(const server_link& link, clock::time_point now, bool is_of_look_up) const;
-    bool pass_locally(std::unique_ptr<server_link>& link);
+    void renew_pool(pool& of, connection_list& dropped);
+    bool evict_for(const budget_account& account, std::ptrdiff_t change, connection_list& closed);
+    bool evict_oldest(const budget_limit* limit, int node, connection_list& closed);
+    void evict_surplus(connection_list& closed);
+    bool must_close(const server_connection& link, clock::time_point now, bool is_of_look_up) const;
+    bool pass_locally(std::unique_ptr<server_connection>& link);
     void note_failed_checkout(const waiting_session& who);
     void apply_effects(int worker);
 

@@ -36,7 +36,7 @@ void link_pool::apply_effects(int worker)
 
 void link_pool::set_limits(const slot_limits& limits)
 {
-    link_list closed;  // these connections close after the mutex is unlocked
+    connection_list closed;  // these connections close after the mutex is unlocked
     const std::lock_guard guard{mutex_};
     budget_.set_limits(limits);
     evict_surplus(closed);
@@ -157,16 +157,17 @@ void link_pool::return_look_up_turn(pool& of, int worker, look_up_turn which)
 /// If `change` more connections would exceed a limit of the account, moves the oldest idle
 /// connection that counts against it to `closed`. Returns false if it has moved none. The caller
 /// holds the mutex.
-bool link_pool::evict_for(const budget_account& account, std::ptrdiff_t change, link_list& closed)
+bool link_pool::evict_for(const budget_account& account, std::ptrdiff_t change,
+                          connection_list& closed)
 {
     return std::ranges::any_of(
         pool_budget::exceeded_limits(account, change),
         [&](const auto* limit) { return limit && evict_oldest(limit, account.server(), closed); });
 }
 
-bool link_pool::evict_oldest(const budget_limit* limit, int node, link_list& closed)
+bool link_pool::evict_oldest(const budget_limit* limit, int node, connection_list& closed)
 {
-    std::deque<std::unique_ptr<server_link>>* oldest = nullptr;
+    std::deque<std::unique_ptr<server_connection>>* oldest = nullptr;
     for (auto& [key, each] : pools_) {
         const auto found = each->parked.find(node);
         if (found == each->parked.end() || found->second.empty()) continue;
@@ -182,7 +183,7 @@ bool link_pool::evict_oldest(const budget_limit* limit, int node, link_list& clo
     return true;
 }
 
-void link_pool::evict_surplus(link_list& closed)
+void link_pool::evict_surplus(connection_list& closed)
 {
     const auto extra = static_cast<std::ptrdiff_t>(budget_.used_reserve_count());
     for (auto& [key, each] : pools_) {
@@ -193,9 +194,9 @@ void link_pool::evict_surplus(link_list& closed)
     }
 }
 
-std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, int node)
+std::unique_ptr<server_connection> link_pool::make(const std::shared_ptr<pool>& home, int node)
 {
-    link_list closed;  // closed after the unlock, and before the new connection opens
+    connection_list closed;  // closed after the unlock, and before the new connection opens
     const std::lock_guard guard{mutex_};
     budget_account* account = nullptr;
     if (home->family) {
@@ -204,7 +205,7 @@ std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, 
         }
         if (!budget_.add_connection(*home->family->accounts, node)) return nullptr;
     }
-    auto made = std::make_unique<server_link>(*this, home, node);
+    auto made = std::make_unique<server_connection>(*this, home, node);
     made->counted_in_ = account;
     made->generation = generation_.load(std::memory_order_relaxed);
     ++link_counts_[node];
@@ -221,17 +222,18 @@ bool link_pool::is_over_limit(const pool& of, int node)
 
 /// Returns true if a released connection must be closed. An excess that catalog lookups have caused
 /// is removed by closing their connections. The caller holds the mutex.
-bool link_pool::must_close(const server_link& link, clock::time_point now, bool is_for_lookup) const
+bool link_pool::must_close(const server_connection& link, clock::time_point now,
+                           bool is_for_lookup) const
 {
     const auto extra =
         is_for_lookup ? 0 : static_cast<std::ptrdiff_t>(budget_.used_reserve_count());
-    return now < link.home()->left_until || is_outdated(link) ||
+    return now < link.owning_pool()->left_until || is_outdated(link) ||
            pool_budget::would_exceed(*link.counted_in_, -extra);
 }
 
 /// Returns true if the connection was passed to a session of the same worker, which needs no system
 /// call.
-bool link_pool::pass_locally(std::unique_ptr<server_link>& link)
+bool link_pool::pass_locally(std::unique_ptr<server_connection>& link)
 {
     const auto slot = link->slot;
     if (!slot || !slot.account->is_contended() || is_outdated(*link) ||
@@ -240,7 +242,7 @@ bool link_pool::pass_locally(std::unique_ptr<server_link>& link)
     const std::lock_guard guard{mutex_};
     auto* const next = static_cast<waiting_session*>(budget_.successor(slot, link->returned_at));
     if (!next || !next->accepts_link || next->slot.worker != slot.worker ||
-        next->of != link->home())
+        next->of != link->owning_pool())
         return false;
     next->link = std::move(link);
     budget_.pass(slot, *next);
@@ -248,13 +250,14 @@ bool link_pool::pass_locally(std::unique_ptr<server_link>& link)
     return true;
 }
 
-void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bool is_for_lookup)
+void link_pool::put(std::unique_ptr<server_connection> link, clock::time_point now,
+                    bool is_for_lookup)
 {
     link->returned_at = now;
     if (pass_locally(link)) return;
     link->park();
     // Destroyed, with its pool slot, after the mutex is unlocked.
-    std::unique_ptr<server_link> closed;
+    std::unique_ptr<server_connection> closed;
     const std::lock_guard guard{mutex_};
     if (is_for_lookup) pool_budget::allow_spare(*link->counted_in_, now);
     if (must_close(*link, now, is_for_lookup)) {
@@ -262,7 +265,7 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bo
         return;
     }
     const auto slot = std::exchange(link->slot, {});
-    link->home()->parked[link->node()].push_back(std::move(link));
+    link->owning_pool()->parked[link->node()].push_back(std::move(link));
     if (!slot) return;
     if (auto* const next = budget_.successor(slot, now))
         budget_.pass(slot, *next);
@@ -271,14 +274,14 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bo
     apply_effects(slot.worker);
 }
 
-void link_pool::forget(server_link& gone)
+void link_pool::forget(server_connection& gone)
 {
     const std::lock_guard guard{mutex_};
     auto& count = link_counts_[gone.node()];
-    always_assert(count > 0 && gone.home()->link_count > 0);
+    always_assert(count > 0 && gone.owning_pool()->link_count > 0);
     --count;
-    --gone.home()->link_counts[gone.node()];
-    if (--gone.home()->link_count == 0) gone.home()->welcome.reset();
+    --gone.owning_pool()->link_counts[gone.node()];
+    if (--gone.owning_pool()->link_count == 0) gone.owning_pool()->welcome.reset();
     if (gone.counted_in_) pool_budget::remove_connection(*gone.counted_in_);
     if (!gone.slot) return;
     budget_.release(gone.slot);

@@ -86,21 +86,21 @@ void link_pool::note_defaults(const std::shared_ptr<pool>& of, const login_defau
     family.current_id = found->id();
 }
 
-void link_pool::move_to_sibling(server_link& link, const login_defaults_ptr& defaults)
+void link_pool::move_to_sibling(server_connection& link, const login_defaults_ptr& defaults)
 {
     const std::lock_guard guard{mutex_};
-    const auto from = std::exchange(link.home_, sibling(*link.home_, defaults));
-    ++link.home_->link_count;
-    ++link.home_->link_counts[link.node()];
+    const auto from = std::exchange(link.pool_, sibling(*link.pool_, defaults));
+    ++link.pool_->link_count;
+    ++link.pool_->link_counts[link.node()];
     --from->link_counts[link.node()];
     if (--from->link_count == 0) from->welcome.reset();
 }
 
-void link_pool::move_to_successor(server_link& link, const login_defaults_ptr& defaults)
+void link_pool::move_to_successor(server_connection& link, const login_defaults_ptr& defaults)
 {
     {
         const std::lock_guard guard{mutex_};
-        auto& from = *link.home();
+        auto& from = *link.owning_pool();
         from.successor_ = defaults;
         from.successor_for_ = from.family->current_id;
     }
@@ -127,9 +127,9 @@ std::string link_pool::role_name_of(const pool& of) const
     return of.family->role_name;
 }
 
-void link_pool::note_result_settings(server_link& link, std::uint64_t hash, bool is_primary)
+void link_pool::note_result_settings(server_connection& link, std::uint64_t hash, bool is_primary)
 {
-    auto& home = *link.home();
+    auto& home = *link.owning_pool();
     const std::lock_guard guard{mutex_};
     if (home.has_login_trigger) return;
     link.cache_version = routing::mixed_hash(home.defaults_id, hash) | 1U;
@@ -160,7 +160,7 @@ void link_pool::doubt_defaults()
 
 bool link_pool::close_idle_for(const pool& of, int node, bool includes_own)
 {
-    std::unique_ptr<server_link> closed;  // closes after the mutex is unlocked
+    std::unique_ptr<server_connection> closed;  // closes after the mutex is unlocked
     const std::lock_guard guard{mutex_};
     for (const auto& [name, each] : pools_) {
         if (each->user != of.user || (each.get() == &of && !includes_own)) continue;

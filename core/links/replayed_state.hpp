@@ -20,7 +20,12 @@ struct replayable_state {
 };
 
 /// A connection's default_transaction_isolation.
-enum class link_isolation : std::uint8_t { unknown, read_committed, repeatable_read, serializable };
+enum class connection_isolation : std::uint8_t {
+    unknown,
+    read_committed,
+    repeatable_read,
+    serializable
+};
 
 /// What one server connection has of a replayable_state, from this session or from earlier ones.
 struct replayed_state {
@@ -30,7 +35,7 @@ struct replayed_state {
     std::uint64_t settings_version = 0;  ///< The version of the session's settings that it has.
     session_settings::link_settings_ptr settings;
     std::size_t transaction_settings = 0;  ///< The number of the transaction's SETs that it has.
-    link_isolation isolation = link_isolation::unknown;
+    connection_isolation isolation = connection_isolation::unknown;
 
     core::custom_names custom_names;       ///< The server knows these until the connection ends.
     core::custom_names names_before;       ///< The same before the current request.
@@ -49,7 +54,7 @@ struct replayed_state {
     /// Records that DISCARD ALL has run.
     void return_to_defaults()
     {
-        if (settings_version != 0) isolation = link_isolation::unknown;
+        if (settings_version != 0) isolation = connection_isolation::unknown;
         settings_version = 0;
         settings.reset();
         statements.clear();

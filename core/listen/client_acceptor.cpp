@@ -45,7 +45,7 @@ constexpr std::chrono::milliseconds backlog_pause{10};
 
 }  // namespace
 
-client_acceptor::client_acceptor(session_home& here, const std::vector<session_home*>& all,
+client_acceptor::client_acceptor(worker_context& here, const std::vector<worker_context*>& all,
                                  const std::vector<listening_socket>& sockets)
     : home_(here),
       workers_(all),
@@ -114,7 +114,7 @@ bool client_acceptor::has_capacity() const
 
 void client_acceptor::hand_over(arrival client)
 {
-    const auto count_of = [](const session_home& home) {
+    const auto count_of = [](const worker_context& home) {
         return home.session_count.load(std::memory_order_relaxed);
     };
     auto* least = &home_;

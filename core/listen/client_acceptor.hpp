@@ -19,7 +19,7 @@ class client_acceptor {
 public:
     /// `all` has the context of every worker. A client goes to the worker with the fewest sessions.
     /// Throws if a socket cannot be watched.
-    client_acceptor(session_home& here, const std::vector<session_home*>& all,
+    client_acceptor(worker_context& here, const std::vector<worker_context*>& all,
                     const std::vector<listening_socket>& sockets);
 
     void open() { task_.start(); }
@@ -32,8 +32,8 @@ private:
     bool has_capacity() const;
     void hand_over(arrival client);
 
-    session_home& home_;
-    const std::vector<session_home*>& workers_;
+    worker_context& home_;
+    const std::vector<worker_context*>& workers_;
     runtime::event_set events_;
     runtime::deadline pause_;
     std::list<runtime::watched_descriptor> sockets_;

@@ -40,7 +40,7 @@ std::string listening_startup_message(const pool& as)
 }
 
 /// Turns off the timeouts that older servers would reject in the startup message.
-std::string timeout_statements(const server_link& link)
+std::string timeout_statements(const server_connection& link)
 {
     long major = 0;
     for (const auto& [name, value] : link.parameters) {

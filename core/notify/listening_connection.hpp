@@ -55,7 +55,7 @@ private:
     channel_table table_;
     runtime::event_set events_;
     runtime::deadline timeout_;
-    std::unique_ptr<server_link> link_;
+    std::unique_ptr<server_connection> link_;
     bool is_query_running_ = false;
     bool has_seen_open_server_ = false;
     std::string failure_;

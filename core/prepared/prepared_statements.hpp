@@ -81,7 +81,7 @@ struct prepared_statement {
     mutable bool may_be_misread = false;
     /// What its client has been told of its result (shape_of_row; no_result_shape); zero: nothing.
     mutable std::uint64_t shape = 0;
-    /// server_link::connected_at of the connection that has reported `shape`.
+    /// server_connection::connected_at of the connection that has reported `shape`.
     mutable clock::time_point described_on{};
 };
 

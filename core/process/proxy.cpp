@@ -100,7 +100,7 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
                 .figures = figures_,
                 .commands = given.commands,
                 .run_on =
-                    [this](int worker, std::function<void(session_home&)> function) {
+                    [this](int worker, std::function<void(worker_context&)> function) {
                         auto& there = *workers_[static_cast<std::size_t>(worker)];
                         there.loop.post(
                             [home = there.home.get(), work = std::move(function)] { work(*home); });
@@ -145,8 +145,8 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
     derive_ahead(process.login, calculations_);
     for (int i = 0; i < services_.worker_count; ++i) {
         auto made = std::make_unique<worker_thread>(i);
-        made->home = std::make_unique<session_home>(made->loop, services_, process.settings,
-                                                    process.login, process.tls);
+        made->home = std::make_unique<worker_context>(made->loop, services_, process.settings,
+                                                      process.login, process.tls);
         made->cluster = cluster_->make_context(*made->home);
         made->cluster->passwords = passwords_.get();
         homes_.push_back(made->home.get());
@@ -210,7 +210,7 @@ void proxy::start_cancel_forwarding()
     if (!channel) return;
     serve_watchdog_cancels(*channel, cancels_, [this](session_key owner) {
         services_.run_on(owner.worker,
-                         [owner](session_home& home) { home.wake(owner.session, event_cancel); });
+                         [owner](worker_context& home) { home.wake(owner.session, event_cancel); });
         return synchronize_workers();
     });
 }
@@ -274,13 +274,13 @@ void proxy::publish_configuration()
     cluster_->use_tls(process_.tls);
     cluster_->reconfigure(process_.settings, process_.login);
     forwarder_->configure(process_.settings, process_.tls.peers);
-    on_each_worker(
-        [next = process_.settings, login = process_.login, tls = process_.tls](session_home& home) {
-            home.publish(tls);
-            for (auto* const each : home.clusters) each->publish(tls);
-            home.publish(next, login);
-            for (auto* const each : home.clusters) each->publish(next);
-        });
+    on_each_worker([next = process_.settings, login = process_.login,
+                    tls = process_.tls](worker_context& home) {
+        home.publish(tls);
+        for (auto* const each : home.clusters) each->publish(tls);
+        home.publish(next, login);
+        for (auto* const each : home.clusters) each->publish(next);
+    });
 }
 
 awaitable<> proxy::stop_serving()
@@ -365,7 +365,7 @@ awaitable<> proxy::finish_sessions()
     if (settings().shutdown_timeout.count() == 0) co_return;
     // A worker may have handed a client to another one just before its acceptor closed.
     co_await synchronize_workers();
-    on_each_worker([](session_home& home) { home.finish_sessions(); });
+    on_each_worker([](worker_context& home) { home.finish_sessions(); });
     // A handover may have used up the time.
     const auto limit = std::max(process_.shutdown.since + settings().shutdown_timeout,
                                 clock::now() + leader_handover::grace_period);
@@ -383,7 +383,7 @@ awaitable<> proxy::finish_sessions()
 /// Gives the remaining sessions a moment to tell their clients.
 awaitable<> proxy::terminate_sessions()
 {
-    on_each_worker([](session_home& home) { home.end_sessions(); });
+    on_each_worker([](worker_context& home) { home.end_sessions(); });
     const auto limit = clock::now() + goodbye_limit;
     while (session_count() > 0 && clock::now() < limit && shutdown_mode() != stop_mode::immediate)
         co_await pause(fast_poll_period);
@@ -401,7 +401,7 @@ awaitable<> proxy::synchronize_workers()
     const auto left = std::make_shared<std::atomic<std::size_t>>(workers_.size());
     const auto done =
         std::make_shared<runtime::timer>(process_.control.get_executor(), clock::time_point::max());
-    on_each_worker([this, left, done](session_home&) {
+    on_each_worker([this, left, done](worker_context&) {
         if (--*left == 0) asio::post(process_.control, [done] { done->cancel(); });
     });
     while (*left > 0) (void)co_await done->async_wait(tuple_token);
@@ -418,7 +418,7 @@ std::size_t proxy::session_count() const
 awaitable<std::size_t> proxy::count_sessions(leader_handover::session_test test)
 {
     const auto count = std::make_shared<std::atomic<std::size_t>>(0);
-    on_each_worker([count, test](session_home& home) {
+    on_each_worker([count, test](worker_context& home) {
         home.for_each_session([&](hosted_session& session) {
             if (test(session)) ++*count;
         });

@@ -87,7 +87,7 @@ private:
         runtime::worker loop;
         // These are made and destroyed on the control thread while the loop does not run.
         std::unique_ptr<cluster_context> cluster;
-        std::unique_ptr<session_home> home;
+        std::unique_ptr<worker_context> home;
         std::thread thread;
     };
 
@@ -121,12 +121,12 @@ private:
     std::unique_ptr<ha::password_source> passwords_;
     session_stats figures_;
     cancel_registry cancels_;
-    gate_services services_;
+    process_services services_;
     client_sockets sockets_;
     std::unique_ptr<leader_handover> handover_;
     std::unique_ptr<core::cluster> cluster_;  // outlives the workers, which hold its connections
     std::unique_ptr<cancel_forwarder> forwarder_;
-    std::vector<session_home*> homes_;  // of the workers
+    std::vector<worker_context*> homes_;  // of the workers
     std::vector<std::unique_ptr<worker_thread>> workers_;
     std::unique_ptr<client_acceptor> acceptor_;  // on the first worker
     // Declared after the workers, because what runs there posts to them.

@@ -35,7 +35,7 @@ bool has_lasting_state(const session_state& session, const session_facts& facts)
 /// Reports what keeps the session on a server, for commands that wait for it to leave.
 void report_pinning(const session_state& session, session_facts& facts)
 {
-    if (!session.client.is_logged_in || session.checkout.links.empty()) return;
+    if (!session.client.is_logged_in || session.checkout.connections.empty()) return;
     const int state_node = has_unmovable_state(session) ? session.pinning.state_node() : -1;
     if (session.transaction.status() != 'I') {
         facts.bound_node = session.transaction.node();
@@ -50,7 +50,8 @@ void report_pinning(const session_state& session, session_facts& facts)
         if (state_node >= 0) facts.bound_node = state_node;
         facts.bound_by = bound_by_statement;
     } else if (state_node >= 0 || session.pinning.is_pinned()) {
-        facts.bound_node = state_node >= 0 ? state_node : session.checkout.links.front()->node();
+        facts.bound_node =
+            state_node >= 0 ? state_node : session.checkout.connections.front()->node();
         facts.bound_by = bound_by_statement;
     }
     if (facts.bound_node >= 0 && has_lasting_state(session, facts))
@@ -84,15 +85,15 @@ void report_pool_use(const session_state& session, session_facts& facts)
     if (const auto* const why = session.pinning.listed_reason()) facts.pin_reason = why;
     const auto& idle = session.idle_time;
     facts.state_time = now - (idle.is_counting() ? idle.since() : client.state_since);
-    for (const auto& link : session.checkout.links) {
-        if (link->leased_at != clock::time_point{})
-            facts.hold_time = std::max(facts.hold_time, now - link->leased_at);
+    for (const auto& server : session.checkout.connections) {
+        if (server->leased_at != clock::time_point{})
+            facts.hold_time = std::max(facts.hold_time, now - server->leased_at);
     }
     if (client.is_served && session.transaction.status() != 'I' &&
         session.work().transaction_began != clock::time_point{})
         facts.transaction_time = now - session.work().transaction_began;
     // A transaction keeps its pool slot when its server is lost.
-    if (facts.has_pool_slot && session.checkout.links.empty())
+    if (facts.has_pool_slot && session.checkout.connections.empty())
         facts.hold_time = std::max(facts.transaction_time, facts.state_time);
     const bool has_left_statement =
         facts.activity == session_activity::idle_in_transaction ||
@@ -104,11 +105,11 @@ void report_pool_use(const session_state& session, session_facts& facts)
 
 }  // namespace
 
-std::unique_ptr<hosted_session> make_client_session(session_home& home, std::uint64_t id,
+std::unique_ptr<hosted_session> make_client_session(worker_context& worker, std::uint64_t id,
                                                     runtime::descriptor socket,
                                                     std::string peer_host, int peer_port)
 {
-    return std::make_unique<client_session>(home, id, std::move(socket), std::move(peer_host),
+    return std::make_unique<client_session>(worker, id, std::move(socket), std::move(peer_host),
                                             peer_port);
 }
 
@@ -116,7 +117,7 @@ client_session::~client_session()
 {
     // A session that was cut short (pgtorii is stopping).
     if (session_.client.has_cancel_key)
-        session_.home().services.cancels.remove(session_.client.pid);
+        session_.worker().services.cancels.remove(session_.client.pid);
 }
 
 void client_session::start()
@@ -143,18 +144,18 @@ task<> client_session::run()
     }
     end_service();
     co_await leave();
-    session_.home().retire(session_.client.id);
+    session_.worker().retire(session_.client.id);
 }
 
 /// The login, and the whole stay of those that are served in another way. False: that is all.
 task<bool> client_session::enter()
 {
     auto& client = session_.client;
-    auto& home = session_.home();
+    auto& worker = session_.worker();
     session_.take_work();
     const bool is_in =
         !client.is_over() && co_await client_login::log_in(client, session_.checkout);
-    home.end_login(client.id);
+    worker.end_login(client.id);
     if (!is_in) co_return false;
     client.begin_statistics();
     client.note_activity(client.is_replication ? session_activity::serving
@@ -183,8 +184,8 @@ void client_session::break_off(const std::exception& failure)
 {
     auto& client = session_.client;
     client.log(config::message_level::error, "session ended by an internal error", failure.what());
-    for (auto& link : session_.checkout.links) link->residue.add(residue::broken);
-    session_.home().replies.clear();  // half an answer in it must never reach another client
+    for (auto& server : session_.checkout.connections) server->residue.add(residue::broken);
+    session_.worker().replies.clear();  // half an answer in it must never reach another client
     client.is_gone = true;
 }
 
@@ -195,7 +196,7 @@ task<> client_session::leave()
     try {
         session_.take_work();
         if (has_queued(session_.work())) co_await abandon_pipeline(session_);
-        if (session_.client.pool) session_.checkout.sequences.forget(session_.checkout.links);
+        if (session_.client.pool) session_.checkout.sequences.forget(session_.checkout.connections);
         // After a failed COPY, a connection can owe no reply while its server still waits for the
         // rest of a CopyData message. It would take the next client's request for that.
         if (!session_.client.is_ending && !has_queued(session_.work()) &&
@@ -206,17 +207,17 @@ task<> client_session::leave()
         is_clean = false;
     }
     if (!is_clean) {
-        session_.checkout.links.clear();
-        session_.home().replies.clear();
+        session_.checkout.connections.clear();
+        session_.worker().replies.clear();
     }
     session_.checkout.release_pool_slots();
 }
 
-/// The client is served no more; what follows is for its links.
+/// The client is served no more; what follows is for its connections.
 void client_session::end_service()
 {
     auto& client = session_.client;
-    auto& services = session_.home().services;
+    auto& services = session_.worker().services;
     session_.idle_time.end();
     session_.channels.stop();
     client.note_activity(session_activity::leaving);
@@ -248,12 +249,12 @@ void client_session::on_view_changed()
 void client_session::evict_if_idle(int node, node_wait awaited)
 {
     const auto limit = session_.client.settings->client_idle_limit_in_recovery;
-    const auto* const link = session_.checkout.connection_to(node);
-    if (limit.count() == 0 || !link || !session_.idle_time.is_counting()) return;
+    const auto* const server = session_.checkout.connection_to(node);
+    if (limit.count() == 0 || !server || !session_.idle_time.is_counting()) return;
     if (session_.now() - session_.idle_time.since() < limit) return;
     if (session_.channels.is_pin_brief() && !session_.transaction.is_open()) return;
     const bool holds_up = awaited == node_wait::connections
-                              ? !must_close_connection(session_, *link)
+                              ? !must_close_connection(session_, *server)
                               : describe().bound_node == node;
     if (holds_up) wake(event_evicted);
 }
@@ -267,7 +268,8 @@ void client_session::signal(std::uint32_t pid, session_signal what)
     session_.client.note(events);  // as_process() may be called before the session runs
     if (what == session_signal::terminate_backend) {
         // The sender may terminate these processes, so no other session must get them.
-        for (auto& link : session_.checkout.links) link->residue.add(residue::late_cancel);
+        for (auto& server : session_.checkout.connections)
+            server->residue.add(residue::late_cancel);
         if (session_.has_work()) session_.work().is_terminated_by_sql = true;
     }
     wake(events);
@@ -283,12 +285,12 @@ std::optional<session_process> client_session::as_process() const
                             .backend_pids = {},
                             .is_canceling =
                                 client.wants_cancel && !session_.idle_time.is_counting()};
-    for (const auto& link : session_.checkout.links) {
-        process.backend_pids[link->node()] = link->backend_pid;
-        if (!link->ledger.is_idle() && session_.has_work() &&
-            link->node() == session_.work().progress.node())
-            process.active_node = link->node();
-        process.is_canceling |= link->cancels_under_way > 0;
+    for (const auto& server : session_.checkout.connections) {
+        process.backend_pids[server->node()] = server->backend_pid;
+        if (!server->ledger.is_idle() && session_.has_work() &&
+            server->node() == session_.work().progress.node())
+            process.active_node = server->node();
+        process.is_canceling |= server->cancels_under_way > 0;
     }
     return process;
 }
@@ -306,7 +308,7 @@ bool client_session::is_busy_since(clock::time_point then) const
         client.wants_console())
         return false;
     const auto facts = describe();
-    return client.home.loop.now() - std::max(facts.transaction_time, facts.state_time) <= then;
+    return client.worker.loop.now() - std::max(facts.transaction_time, facts.state_time) <= then;
 }
 
 void client_session::lock_out(const lockout_order& order)
@@ -382,7 +384,7 @@ session_facts facts_of(const session_state& session)
         facts.idle_duration = std::chrono::duration_cast<std::chrono::seconds>(
             session.now() - session.idle_time.since());
     }
-    for (const auto& link : session.checkout.links) facts.links.push_back(link->facts());
+    for (const auto& server : session.checkout.connections) facts.links.push_back(server->facts());
     if (session.checkout.sequences.has_reservation())
         session.cluster().idle.list_kept(*session.client.pool, session.client.identity(),
                                          facts.links);

@@ -13,13 +13,13 @@
 
 namespace pgtorii::core {
 
-/// A client's stay, from the accepted socket to the last link given back: one coroutine on its home
-/// worker.
+/// A client's session, from the accepted socket to the release of its last server connection. It is
+/// one coroutine, and stays on one worker.
 class client_session final : public hosted_session {
 public:
-    client_session(session_home& home, std::uint64_t id, runtime::descriptor socket,
+    client_session(worker_context& worker, std::uint64_t id, runtime::descriptor socket,
                    std::string peer_host, int peer_port)
-        : session_(home, id, std::move(socket), std::move(peer_host), peer_port)
+        : session_(worker, id, std::move(socket), std::move(peer_host), peer_port)
     {
     }
     ~client_session() override;
@@ -28,8 +28,8 @@ public:
 
     void start() override;
     void wake(std::uint32_t event) override { session_.client.events.raise(event); }
-    /// Only a session that waits for a primary, or has a link to a server that is down now or ends,
-    /// wakes: an idle one costs nothing.
+    /// Only a session that waits for a primary, or has a connection to a server that is down now or
+    /// ends, wakes: an idle one costs nothing.
     void on_view_changed() override;
     void evict_if_idle(int node, node_wait awaited) override;
     void signal(std::uint32_t pid, session_signal what) override;
@@ -62,7 +62,7 @@ private:
 };
 
 /// A session_maker.
-std::unique_ptr<hosted_session> make_client_session(session_home& home, std::uint64_t id,
+std::unique_ptr<hosted_session> make_client_session(worker_context& worker, std::uint64_t id,
                                                     runtime::descriptor socket,
                                                     std::string peer_host, int peer_port);
 

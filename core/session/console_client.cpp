@@ -27,8 +27,8 @@ task<> answer_console(client& client, std::string text)
 {
     client.wants_cancel = false;
     client.refresh_settings();  // a reload may have changed admin_users
-    runtime::awaited_value<std::string> answer{client.home.loop, client.events, event_login};
-    client.home.services.ask_console(
+    runtime::awaited_value<std::string> answer{client.worker.loop, client.events, event_login};
+    client.worker.services.ask_console(
         {.text = std::move(text),
          .user = std::string{client.user()},
          .client = fmt::format("host={} port={}", client.peer_name(), client.peer_port),
@@ -39,9 +39,9 @@ task<> answer_console(client& client, std::string text)
                                {.ends_at = interruption::cancel});
     if (answer.is_there()) {
         const auto bytes = answer.take();
-        client.home.replies.raw(std::as_bytes(std::span{bytes}));
+        client.worker.replies.raw(std::as_bytes(std::span{bytes}));
     } else if (!client.is_over()) {
-        client.home.replies.error_response(
+        client.worker.replies.error_response(
             {.sqlstate = "57014", .message = "canceling statement due to user request"});
     }
 }
@@ -77,13 +77,13 @@ task<> serve_console(client& client)
         if (type == 'Q') {
             co_await answer_console(client, std::move(text));
         } else if (type != 'S' && type != 'H' && !std::exchange(skips, true)) {
-            client.home.replies.error_response(
+            client.worker.replies.error_response(
                 {.sqlstate = "0A000",
                  .message = "extended query protocol not supported by admin console"});
         }
         if (type == 'Q' || type == 'S') {
             skips = false;
-            client.home.replies.ready_for_query('I');
+            client.worker.replies.ready_for_query('I');
         }
         client.send_replies();
     }

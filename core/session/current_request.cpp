@@ -135,8 +135,8 @@ task<> current_request::check_out()
     defers_begin_ = may_defer_begin(session_.client, session_.transaction) &&
                     is_deferrable_begin(session_, framing_);
     request.needs_no_settings = defers_begin_ && is_setting_up(session_);
-    relay_.link = check_out_at_once(session_, framing_, route);
-    return relay_.link ? use_connection() : wait_for_connection();
+    relay_.server = check_out_at_once(session_, framing_, route);
+    return relay_.server ? use_connection() : wait_for_connection();
 }
 
 task<> current_request::wait_for_connection()
@@ -152,33 +152,34 @@ task<> current_request::wait_for_connection()
                                   admitted_ == admission::queue_full ? refused : missed);
     } else if (!has_slot) {
         has_slot = has_taken_pool_slot(session_.client, co_await take_slot(session_, route));
-        if (has_slot) relay_.link = check_out_after_queue(session_, framing_, route);
+        if (has_slot) relay_.server = check_out_after_queue(session_, framing_, route);
     }
-    if (has_slot && !relay_.link) relay_.link = co_await core::check_out(session_, framing_, route);
+    if (has_slot && !relay_.server)
+        relay_.server = co_await core::check_out(session_, framing_, route);
     if (auto wait = use_connection()) co_await wait;
 }
 
 /// Defers a BEGIN, or fails the request if it cannot be sent.
 task<> current_request::use_connection()
 {
-    auto* const link = relay_.link;
+    auto* const server = relay_.server;
     const bool may_lack_settings = std::exchange(session_.work().request.needs_no_settings, false);
-    if (std::exchange(defers_begin_, false) && link && !session_.client.is_over() &&
-        defer_begin(session_, *link, framing_)) {
+    if (std::exchange(defers_begin_, false) && server && !session_.client.is_over() &&
+        defer_begin(session_, *server, framing_)) {
         result_.take(request_outcome::answered_locally);
         return {};
     }
-    if (may_lack_settings && link) [[unlikely]]
+    if (may_lack_settings && server) [[unlikely]]
         return check_out_with_settings();
-    if (!link || session_.client.is_over() ||
-        (may_conflict(session_) && refuse_conflict(session_, framing_, *link)))
+    if (!server || session_.client.is_over() ||
+        (may_conflict(session_) && refuse_conflict(session_, framing_, *server)))
         return take_outcome(fail_request(session_, framing_));
     return {};
 }
 
 task<> current_request::check_out_with_settings()
 {
-    relay_.link = co_await core::check_out(session_, framing_, result_.route);
+    relay_.server = co_await core::check_out(session_, framing_, result_.route);
     if (auto wait = use_connection()) co_await wait;
 }
 
@@ -187,18 +188,18 @@ void current_request::send()
     bypasses_primary_ = result_.was_in_transaction || has_unmovable_state(session_);
     if (!is_pending()) return;
     auto& work = session_.work();
-    bypasses_primary_ = bypasses_primary_ && relay_.link->node() != session_.checkout.main_node();
+    bypasses_primary_ = bypasses_primary_ && relay_.server->node() != session_.checkout.main_node();
     work.request.reason = result_.route.choice.reason;  // the checkout may have changed the route
     work.timer.wait_time = session_.now() - session_.client.state_since;
     start_relay();
-    send_request(session_, *relay_.link, framing_);
+    send_request(session_, *relay_.server, framing_);
 }
 
 /// The stopwatch counts the route, and measures the time on the server.
 void current_request::start_relay()
 {
-    result_.stopwatch.emplace(session_.home().figures, relay_.link->node(), result_.route.choice,
-                              session_.now());
+    result_.stopwatch.emplace(session_.worker().figures, relay_.server->node(),
+                              result_.route.choice, session_.now());
     relay_.now = relay_state::status::running;
 }
 
@@ -207,7 +208,7 @@ task<> current_request::close()
     if (!is_pending()) return {};
     if (must_wait_to_close(session_.work(), relay_))
         return take_outcome(wait_and_close_request(session_, relay_));
-    result_.take(close_request(session_, relay_.link));
+    result_.take(close_request(session_, relay_.server));
     return {};
 }
 
@@ -235,20 +236,21 @@ bool current_request::take_queued()
         return false;
     }
     ++queued_count_;
-    auto& link = *session_.checkout.connection_to(work.pipeline->node());
-    relay_.link = &link;
+    auto& server = *session_.checkout.connection_to(work.pipeline->node());
+    relay_.server = &server;
     framing_ = work.pipeline->queued().front().framing();
     begin();
     session_.client.batch_output();
     result_.stopwatch.reset();
     result_.outcome = request_outcome::pending;
     result_.was_in_transaction = session_.transaction.status() != 'I';
-    bypasses_primary_ = link.node() != work.pipeline->main_node() &&
+    bypasses_primary_ = server.node() != work.pipeline->main_node() &&
                         (result_.was_in_transaction || has_unmovable_state(session_));
-    result_.route = {link.node(), resume_queued(session_, link).choice};
+    result_.route = {server.node(), resume_queued(session_, server).choice};
     start_relay();
-    apply_saved_replies(session_, link);
-    if (link.ledger.is_idle() && !work.retry_buffer.is_due() && !link.residue.has(residue::lost))
+    apply_saved_replies(session_, server);
+    if (server.ledger.is_idle() && !work.retry_buffer.is_due() &&
+        !server.residue.has(residue::lost))
         relay_.now = relay_state::status::done;
     return true;
 }

@@ -49,22 +49,22 @@ private:
 };
 
 /// Returns true if bytes were forwarded, in which case more may be waiting.
-bool forward_to_server(client& client, server_link& link)
+bool forward_to_server(client& client, server_connection& server)
 {
-    if (link.output.size() >= server_link::output_bytes_max) return false;
+    if (server.output.size() >= server_connection::output_bytes_max) return false;
     if (client.input.is_empty() && client.socket.is_readable()) (void)client.read(1);
     if (client.input.is_empty()) return false;
-    link.send(client.input.bytes());
+    server.send(client.input.bytes());
     client.input.consume(client.input.size());
     return true;
 }
 
 /// Returns false if the server has closed the connection and all its output has been forwarded.
-bool forward_to_client(client& client, server_link& link, command_watcher& commands)
+bool forward_to_client(client& client, server_connection& server, command_watcher& commands)
 {
-    for (int round = 0; client.output.is_empty() && link.transport.is_readable(); ++round) {
-        const auto scratch = client.home.loop.scratch();
-        const auto bytes_read = link.transport.read(scratch);
+    for (int round = 0; client.output.is_empty() && server.transport.is_readable(); ++round) {
+        const auto scratch = client.worker.loop.scratch();
+        const auto bytes_read = server.transport.read(scratch);
         if (bytes_read.has_error()) return false;
         if (*bytes_read == 0) return true;
         commands.read(scratch.first(*bytes_read));
@@ -83,22 +83,22 @@ bool forward_to_client(client& client, server_link& link, command_watcher& comma
 /// and the connection is never reused.
 task<> serve_replication(client& client, checkout& checkout)
 {
-    auto& link = *checkout.links.front();
+    auto& server = *checkout.connections.front();
     command_watcher commands{client};
-    link.residue.add(residue::broken);
-    link.residue.add(residue::closing);  // only the client sends Terminate
-    while (!client.is_over() && !client.is_finishing && !checkout.is_dead(link)) {
-        if (std::exchange(client.wants_cancel, false) && link.cancels_under_way == 0)
-            checkout.cancel_now(link);
-        if (!link.flush() || !client.flush()) break;
-        const bool has_sent = forward_to_server(client, link);
-        const bool is_open = forward_to_client(client, link, commands);
+    server.residue.add(residue::broken);
+    server.residue.add(residue::closing);  // only the client sends Terminate
+    while (!client.is_over() && !client.is_finishing && !checkout.is_dead(server)) {
+        if (std::exchange(client.wants_cancel, false) && server.cancels_under_way == 0)
+            checkout.cancel_now(server);
+        if (!server.flush() || !client.flush()) break;
+        const bool has_sent = forward_to_server(client, server);
+        const bool is_open = forward_to_client(client, server, commands);
         if (!is_open) break;
         if (has_sent) client.events.yield(event_client_in);  // let the worker's other sessions run
         client.note(co_await client.next_events());
     }
     // Forward the client's last messages, such as CopyDone or Terminate.
-    if (client.is_gone) (void)forward_to_server(client, link);
+    if (client.is_gone) (void)forward_to_server(client, server);
 }
 
 }  // namespace pgtorii::core

@@ -11,6 +11,7 @@
 #include "core/session/failure/refusal.hpp"
 #include "core/session/parts/session_state.hpp"
 #include "core/session/read/read.hpp"
+#include "core/session/replies/replies.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/standby_transactions.hpp"
 #include "protocol/message.hpp"
@@ -108,10 +109,10 @@ task<bool> go_idle(session_state& session, bool& is_over)
     if (is_over) return {};
     // A restore or migration keeps its connections, and so needs one state check for many
     // statements.
-    bool keeps_connections = session.effects.ddl_series.is_under_way() &&
-                             session.checkout.shares_connections() &&
-                             !session.checkout.links.empty() && !session.transaction.is_open() &&
-                             session.postpones(fixed_limits.ddl_pause);
+    bool keeps_connections =
+        session.effects.ddl_series.is_under_way() && session.checkout.shares_connections() &&
+        !session.checkout.connections.empty() && !session.transaction.is_open() &&
+        session.postpones(fixed_limits.ddl_pause);
     if (session.checkout.shares_connections() && !keeps_connections && !try_release(session))
         return check_state(session);
     if (!session.checkout.shares_connections() && is_state_check_due(session)) [[unlikely]] {
@@ -139,15 +140,15 @@ task<bool> go_idle(session_state& session, bool& is_over)
 }
 
 /// Forwards a server's asynchronous messages. Returns false if the connection is lost.
-bool read_idle_connection(session_state& session, server_link& link)
+bool read_idle_connection(session_state& session, server_connection& server)
 {
     auto& internal = session.work().internal;
-    bool is_alive = !session.checkout.is_dead(link) && link.flush();
-    while (is_alive && link.transport.is_readable() && session.client.output.is_empty()) {
-        internal.set_reading(!link.ledger.is_idle());
+    bool is_alive = !session.checkout.is_dead(server) && server.flush();
+    while (is_alive && server.transport.is_readable() && session.client.output.is_empty()) {
+        internal.set_reading(!server.ledger.is_idle());
         const auto& error = session.work().lost_error;
         const auto* const earlier = error.get();
-        is_alive = read_replies(session, link);
+        is_alive = read_replies(session, server);
         internal.set_reading(false);
         // Do not wait for the close: the loss of another connection meanwhile would clear the
         // error.
@@ -157,17 +158,17 @@ bool read_idle_connection(session_state& session, server_link& link)
 }
 
 /// Handles the loss of an idle session's connection. Returns false if the session must end.
-bool handle_idle_connection_loss(session_state& session, server_link& link)
+bool handle_idle_connection_loss(session_state& session, server_connection& server)
 {
     auto& work = session.work();
     // The primary may have changed or be down, so the node with the session's state counts too.
-    const bool is_main =
-        &link == session.checkout.main_connection() || link.node() == session.pinning.state_node();
-    if (link.input.is_forwarding()) {
-        link.residue.add(residue::broken);
+    const bool is_main = &server == session.checkout.main_connection() ||
+                         server.node() == session.pinning.state_node();
+    if (server.input.is_forwarding()) {
+        server.residue.add(residue::broken);
         return false;  // an error cannot follow a partly forwarded message
     }
-    const int node = link.node();
+    const int node = server.node();
     auto situation = loss_between_requests(session, is_main);
     situation.is_terminated_by_admin =
         work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
@@ -176,17 +177,17 @@ bool handle_idle_connection_loss(session_state& session, server_link& link)
             session.client.send_fatal(
                 work.lost_error ? *work.lost_error
                                 : state_lost_error(session.checkout, session.pinning, node));
-        link.residue.add(residue::broken);
+        server.residue.add(residue::broken);
         return false;
     }
     if (loss_of(situation) == loss::rolled_back) {
         session.cluster().request_health_check(node);
-        lose_idle_transaction(session, link);
+        lose_idle_transaction(session, server);
         return true;
     }
     // No work was in progress, so the next statement simply gets a new connection.
     if (!work.lost_error) session.cluster().request_health_check(node);
-    drop_connection(session, link);
+    drop_connection(session, server);
     if (is_main) session.pinning.unpin();  // nothing is left that a pin could protect
     return true;
 }
@@ -251,19 +252,20 @@ void take_events(session_state& session, std::uint32_t events)
 
 bool handle_idle_events(session_state& session)
 {
-    auto& links = session.checkout.links;
+    auto& links = session.checkout.connections;
     session.client.wants_cancel = false;  // there is no statement to cancel
     for (std::size_t i = 0; i < links.size();) {
-        auto& link = *links[i];
-        const bool is_alive = read_idle_connection(session, link);
-        if (is_alive && !must_close_connection(session, link)) {
+        auto& server = *links[i];
+        const bool is_alive = read_idle_connection(session, server);
+        if (is_alive && !must_close_connection(session, server)) {
             ++i;
             continue;
         }
         if (is_alive) {
-            if (session.checkout.balanced_node == link.node()) session.checkout.balanced_node = -1;
-            drop_connection(session, link);
-        } else if (!handle_idle_connection_loss(session, link)) {
+            if (session.checkout.balanced_node == server.node())
+                session.checkout.balanced_node = -1;
+            drop_connection(session, server);
+        } else if (!handle_idle_connection_loss(session, server)) {
             return false;
         }
     }

@@ -64,11 +64,11 @@ duration_counts session_stats::slot_waits() const
     return all;
 }
 
-duration_counts session_stats::units(int node, routing::target where) const
+duration_counts session_stats::request_times(int node, routing::target where) const
 {
     duration_counts all;
     for (const auto& each : workers_) {
-        all += each->units.at(static_cast<std::size_t>(node))
+        all += each->request_times.at(static_cast<std::size_t>(node))
                    .at(static_cast<std::size_t>(where))
                    .get();
     }

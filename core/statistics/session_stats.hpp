@@ -47,7 +47,7 @@ struct alignas(64) worker_stats {
     activity_counters sessions;     ///< Only sessions that have not logged in; see pool_stats.
     duration_histogram slot_waits;  ///< How long sessions have waited for a pool slot.
     /// The durations of requests on the servers, by node and routing::target.
-    std::array<std::array<duration_histogram, 2>, node_counters::node_count_max> units;
+    std::array<std::array<duration_histogram, 2>, node_counters::node_count_max> request_times;
     std::array<relaxed_counter, node_counters::node_count_max>
         busy;  ///< Requests in progress, by node.
     /// Requests by routing::reason. The size assumes that local_command is the last reason.
@@ -79,8 +79,8 @@ class request_timer {
 public:
     request_timer(worker_stats& stats, int node, routing::decision why, clock::time_point now)
         : busy_(stats.busy.at(static_cast<std::size_t>(node))),
-          durations_(
-              stats.units[static_cast<std::size_t>(node)].at(static_cast<std::size_t>(why.target))),
+          durations_(stats.request_times[static_cast<std::size_t>(node)].at(
+              static_cast<std::size_t>(why.target))),
           began_(now)
     {
         busy_.add();
@@ -154,7 +154,7 @@ public:
     std::uint64_t session_count(session_activity what) const;
     duration_counts slot_waits() const;
     /// Returns the durations of requests. `where` must be `primary` or `balanced`.
-    duration_counts units(int node, routing::target where) const;
+    duration_counts request_times(int node, routing::target where) const;
     std::uint64_t busy_count(int node) const;
     /// Returns the number of requests that were routed for this reason.
     std::uint64_t reason_count(routing::reason why) const;

@@ -87,7 +87,7 @@ const written_tables& session_tracker::published() const
 
 bool session_tracker::allows_standby(isolation level) const
 {
-    if (level == isolation::repeatable_read) return unit_.may_be_repeatable;
+    if (level == isolation::repeatable_read) return request_.may_be_repeatable;
     return level != isolation::serializable;
 }
 
@@ -100,16 +100,16 @@ void session_tracker::forget_sharing()
     why_not_shareable_ = reason::transaction_not_shared;
 }
 
-void session_tracker::begin_unit()
+void session_tracker::begin_request()
 {
-    if (!unit_.is_over) return;
-    unit_ = unit{};
-    unit_.is_over = false;
+    if (!request_.is_over) return;
+    request_ = request{};
+    request_.is_over = false;
     if (tables_) {
-        tables_->of_unit.clear();
+        tables_->of_request.clear();
         tables_->published.clear();
     }
-    is_in_block_ = unit_.is_open = status_ != 'I';
+    is_in_block_ = request_.is_open = status_ != 'I';
 }
 
 /// What the statement makes of the transaction that is open, or not, when it comes. `writes`: its
@@ -124,18 +124,18 @@ void session_tracker::note_end(const statement_facts& facts, bool writes)
                                   facts.begin_read_write || facts.name == "transaction_read_only";
     if (may_allow_writes) is_read_only_ = false;
     if (facts.kind == sk::set_transaction && facts.name == "transaction" && facts.begin_read_only)
-        is_read_only_ = unit_.is_open;
+        is_read_only_ = request_.is_open;
     if (facts.kind == sk::begin) {
-        is_read_only_ = facts.begin_read_only && !unit_.is_open;
-        unit_.is_open = true;
+        is_read_only_ = facts.begin_read_only && !request_.is_open;
+        request_.is_open = true;
     } else if (ends_transaction(facts.kind)) {
-        if (facts.kind != sk::rollback) unit_.may_commit = true;
-        unit_.is_open = facts.chain;
-        unit_.has_sent_end = true;
+        if (facts.kind != sk::rollback) request_.may_commit = true;
+        request_.is_open = facts.chain;
+        request_.has_sent_end = true;
     } else if (facts.kind == sk::unparsed || facts.kind == sk::commit_prepared) {
-        unit_.may_commit = true;
-    } else if (writes && !unit_.is_open) {
-        unit_.may_commit = true;
+        request_.may_commit = true;
+    } else if (writes && !request_.is_open) {
+        request_.may_commit = true;
     }
     has_savepoint_ |= facts.kind == sk::savepoint;
     is_read_only_at_top_ = is_read_only_ && (is_read_only_at_top_ || !has_savepoint_);
@@ -144,38 +144,38 @@ void session_tracker::note_end(const statement_facts& facts, bool writes)
 void session_tracker::sent(const query_facts& facts, const rules& rules,
                            const statement_context& known)
 {
-    begin_unit();
+    begin_request();
     // Which of several statements an answer is about nobody can tell.
     auto context = known;
     if (facts.is_multi()) {
         context.catalog = nullptr;
         context.prepared = nullptr;
     }
-    if (unit_.statements == 0) unit_.starts_with_begin = facts.first().kind == sk::begin;
-    unit_.may_be_batch = rules.parameters().load_balance_driver_transactions;
-    unit_.may_be_repeatable = rules.balances_repeatable_read();
-    unit_.may_have_state = has_standby_snapshot_ || rules.balances_whole_read_only(isolation_);
-    unit_.statements += static_cast<std::uint32_t>(facts.statements.size());
+    if (request_.statements == 0) request_.starts_with_begin = facts.first().kind == sk::begin;
+    request_.may_be_batch = rules.parameters().load_balance_driver_transactions;
+    request_.may_be_repeatable = rules.balances_repeatable_read();
+    request_.may_have_state = has_standby_snapshot_ || rules.balances_whole_read_only(isolation_);
+    request_.statements += static_cast<std::uint32_t>(facts.statements.size());
     const bool writes =
         !context.is_on_standby && counts_as_write(facts, rules, context.catalog, context.prepared);
-    unit_.writes = unit_.writes || writes;
+    request_.writes = request_.writes || writes;
     for (const auto& each : facts.statements) {
-        if (each.changes_schema) unit_.changes_schema = true;
+        if (each.changes_schema) request_.changes_schema = true;
         const bool sets = each.kind == sk::set || is_set_by_select(each);
         if (writes && !sets && each.kind != sk::set_transaction && each.kind != sk::begin &&
             !is_savepoint_command(each))
-            unit_.writes_data = true;
+            request_.writes_data = true;
         if (each.kind == sk::select || each.kind == sk::prepare ||
             !is_independent_of_snapshot(each))
             note_snapshot(context.is_on_standby);
         if ((sets && !each.counts_as_write) || rules.is_exempt_command(each))
-            has_chosen_tenant_ = unit_.chooses_tenant = true;
+            has_chosen_tenant_ = request_.chooses_tenant = true;
         note_end(each, writes);
         const auto* const work = work_of(each, context.prepared);
-        if (work == nullptr || !work->is_read) unit_.is_read = false;
+        if (work == nullptr || !work->is_read) request_.is_read = false;
         if (each.kind == sk::execute &&
             (work == nullptr || work->calls_set_config || is_set_by_select(*work))) {
-            unit_.pins = true;
+            request_.pins = true;
         }
         if (keeps_tables(rules)) note_written(each, rules, context);
     }
@@ -183,13 +183,13 @@ void session_tracker::sent(const query_facts& facts, const rules& rules,
 
 void session_tracker::sent_unknown()
 {
-    begin_unit();
-    ++unit_.statements;
-    unit_.writes = unit_.writes_data = true;
-    unit_.may_commit = unit_.may_commit || !unit_.is_open;
-    unit_.is_read = is_read_only_ = is_read_only_at_top_ = false;
+    begin_request();
+    ++request_.statements;
+    request_.writes = request_.writes_data = true;
+    request_.may_commit = request_.may_commit || !request_.is_open;
+    request_.is_read = is_read_only_ = is_read_only_at_top_ = false;
     note_snapshot(false);
-    tables().of_unit.add_everything();
+    tables().of_request.add_everything();
 }
 
 /// What is written, what is tied to it, and what is tied to the functions that are called.
@@ -203,14 +203,15 @@ void session_tracker::note_written(const statement_facts& facts, const rules& ru
     if (only_describes) return;
     if (work == nullptr ||
         (!context.is_on_standby && rules.may_write_unnamed(*work, context.catalog))) {
-        tables().of_unit.add_everything();
+        tables().of_request.add_everything();
         return;
     }
     for (const auto& name : work->targets) {
-        tables().of_unit.add(name);
-        rules.add_related(name, tables_->of_unit);
+        tables().of_request.add(name);
+        rules.add_related(name, tables_->of_request);
     }
-    for (const auto& name : work->functions) rules.add_related_to_function(name, tables().of_unit);
+    for (const auto& name : work->functions)
+        rules.add_related_to_function(name, tables().of_request);
 }
 
 void session_tracker::completed(const statement_facts& facts, std::string_view tag)
@@ -225,13 +226,13 @@ void session_tracker::completed(const statement_facts& facts, std::string_view t
     } else if (ends_transaction(facts.kind)) {
         end_transaction(facts, facts.kind != sk::rollback && tag != "ROLLBACK");
     } else if (facts.kind == sk::savepoint) {
-        if (!unit_.may_have_state || (is_repeatable_read() && !is_read_only_at_top_))
+        if (!request_.may_have_state || (is_repeatable_read() && !is_read_only_at_top_))
             unshare(reason::transaction_savepoint);
     } else if (facts.kind == sk::rollback_to_savepoint) {
         // Which of the two the default is now depends on where it was set: the stricter one.
         default_isolation_ = pending_isolation_ =
             std::max(pending_isolation_, committed_isolation_);
-    } else if (facts.kind == sk::execute && unit_.pins) {
+    } else if (facts.kind == sk::execute && request_.pins) {
         pin(pin_cause::prepared_statement);
     }
     set_isolation(facts);
@@ -271,12 +272,12 @@ void session_tracker::begin_transaction(const statement_facts& begin)
                                                                  : default_isolation_;
     is_plain_ = is_shareable_ = allows_standby(isolation_);
     why_not_shareable_ = is_plain_ ? reason::transaction_not_shared : reason::transaction_isolation;
-    if (unit_.statements == 1) return;
-    // Earlier statements of the unit may have set the transaction's modes, and later ones taken its
-    // snapshot.
-    if (!unit_.starts_with_begin || unit_.has_ended || is_repeatable_read())
+    if (request_.statements == 1) return;
+    // Earlier statements of the request may have set the transaction's modes, and later ones taken
+    // its snapshot.
+    if (!request_.starts_with_begin || request_.has_ended || is_repeatable_read())
         keep_transaction();
-    else if (!unit_.may_be_batch)
+    else if (!request_.may_be_batch)
         unshare(reason::transaction_batched);
 }
 
@@ -286,11 +287,11 @@ void session_tracker::change_transaction(const statement_facts& facts)
 {
     const bool is_level = facts.begin_isolation != isolation::unspecified;
     if (is_level) isolation_ = facts.begin_isolation;
-    const bool may_follow =
-        is_repeatable_read() ? unit_.may_be_repeatable
-                             : unit_.chooses_tenant || (unit_.may_have_state && is_read_only_ &&
+    const bool may_follow = is_repeatable_read() ? request_.may_be_repeatable
+                                                 : request_.chooses_tenant ||
+                                                       (request_.may_have_state && is_read_only_ &&
                                                         allows_standby(isolation_));  // see sent()
-    const bool is_exempt = may_follow && unit_.statements == 1;
+    const bool is_exempt = may_follow && request_.statements == 1;
     if ((is_level && !is_exempt) || facts.begin_deferrable || facts.begin_not_deferrable)
         is_plain_ = is_shareable_ = false;
     modes_.change(facts);
@@ -298,9 +299,9 @@ void session_tracker::change_transaction(const statement_facts& facts)
 
 void session_tracker::end_transaction(const statement_facts& end, bool is_committed)
 {
-    if (!is_in_block_ && unit_.statements <= 1) return;  // a warning: there was none
+    if (!is_in_block_ && request_.statements <= 1) return;  // a warning: there was none
     settle_default(is_committed);
-    unit_.has_ended = true;
+    request_.has_ended = true;
     has_standby_snapshot_ = false;
     why_not_shareable_ = reason::transaction_not_shared;
     is_in_block_ = end.chain;
@@ -309,7 +310,7 @@ void session_tracker::end_transaction(const statement_facts& end, bool is_commit
         tables_->written.clear();
     }
     // The next one has the same characteristics.
-    is_shareable_ = end.chain && is_plain_ && unit_.statements == 1;
+    is_shareable_ = end.chain && is_plain_ && request_.statements == 1;
     if (!end.chain) isolation_ = isolation::unspecified;
 }
 
@@ -336,8 +337,8 @@ void session_tracker::set_isolation(const statement_facts& facts)
     }
 }
 
-/// The transaction (or the unit outside of one) has ended: the default that was set in it counts,
-/// or the one before it does again.
+/// The transaction (or the request outside of one) has ended: the default that was set in it
+/// counts, or the one before it does again.
 void session_tracker::settle_default(bool is_committed)
 {
     if (is_committed) committed_isolation_ = pending_isolation_;
@@ -346,42 +347,43 @@ void session_tracker::settle_default(bool is_committed)
 
 void session_tracker::ready(char status)
 {
-    begin_unit();  // a Sync alone
+    begin_request();  // a Sync alone
     const char before = status_;
     const bool was_open = before != 'I';
     const bool is_open = status != 'I';
-    if (unit_.writes) {
+    if (request_.writes) {
         session_written_ = true;
         if (was_open || is_open) session_transaction_written_ = true;
     }
-    const bool starts_anew = !was_open || unit_.has_ended || !is_open;
+    const bool starts_anew = !was_open || request_.has_ended || !is_open;
     // Others see the change only now, and may have asked the catalog since it was made.
     ended_ddl_ = starts_anew && has_ddl_;
     if (starts_anew) {
         // An ErrorResponse to COMMIT ends the transaction too, and then nothing was completed.
-        const bool is_lost = was_open && !is_open && !unit_.has_ended;
-        if (tables_ && !is_lost && (!is_open || unit_.has_ended))
-            tables_->published.add(tables_->of_unit);
+        const bool is_lost = was_open && !is_open && !request_.has_ended;
+        if (tables_ && !is_lost && (!is_open || request_.has_ended))
+            tables_->published.add(tables_->of_request);
         if (!is_open) {
-            settle_default(!is_lost && !unit_.has_failed);
+            settle_default(!is_lost && !request_.has_failed);
             if (tables_) tables_->written.clear();
             isolation_ = isolation::unspecified;
         }
         is_written_ = false;
         has_ddl_ = false;
-        has_chosen_tenant_ = unit_.chooses_tenant;
+        has_chosen_tenant_ = request_.chooses_tenant;
     }
     if (is_open) {
         if (!is_in_block_) is_shareable_ = false;  // begun by what nobody has told of
-        if (unit_.writes) has_only_set_ = !unit_.writes_data && (has_only_set_ || !is_written_);
-        is_written_ = is_written_ || unit_.writes;
-        has_ddl_ = has_ddl_ || unit_.changes_schema;
-        if (tables_) tables_->written.add(tables_->of_unit);
+        if (request_.writes)
+            has_only_set_ = !request_.writes_data && (has_only_set_ || !is_written_);
+        is_written_ = is_written_ || request_.writes;
+        has_ddl_ = has_ddl_ || request_.changes_schema;
+        if (tables_) tables_->written.add(tables_->of_request);
     } else {
         forget_sharing();
     }
     status_ = status;
-    unit_.is_over = true;
+    request_.is_over = true;
 }
 
 void session_tracker::lost_transaction()
@@ -392,7 +394,7 @@ void session_tracker::lost_transaction()
     forget_sharing();
     isolation_ = isolation::unspecified;
     if (tables_) tables_->written.clear();
-    unit_.is_over = true;
+    request_.is_over = true;
 }
 
 session_traits session_tracker::traits() const

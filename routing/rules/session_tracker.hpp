@@ -42,14 +42,14 @@ struct transaction_modes {
 
 /// What routing must remember of a session: how its transaction stands, what was written in it,
 /// what keeps its reads on the primary. Fed in the order of the protocol with what is sent to
-/// servers, and with what they answer. Units that a standby runs as a reader of the transaction are
-/// told of like all others; its status is that of the transaction (T or E). Pure, and small enough
-/// to be a member of each session.
+/// servers, and with what they answer. Requests that a standby runs as a reader of the transaction
+/// are told of like all others; its status is that of the transaction (T or E). Pure, and small
+/// enough to be a member of each session.
 ///
-/// A unit is what ends with one ReadyForQuery: a Query, or extended messages up to their Sync.
-/// Calls of one unit: sent() for each text when it is sent (of an extended unit: for each Execute),
-/// then completed() for each statement that the server has completed, failed() for an
-/// ErrorResponse, then ready(). What is answered locally is no unit.
+/// A request is what ends with one ReadyForQuery: a Query, or extended messages up to their Sync.
+/// Calls of one request: sent() for each text when it is sent (of an extended request: for each
+/// Execute), then completed() for each statement that the server has completed, failed() for an
+/// ErrorResponse, then ready(). What is answered locally is no request.
 class session_tracker {
 public:
     /// A text is about to be sent.
@@ -57,8 +57,8 @@ public:
     /// The same of a text for which is_plain_read() holds.
     void sent_plain_read(bool is_on_standby = false)
     {
-        begin_unit();
-        ++unit_.statements;
+        begin_request();
+        ++request_.statements;
         note_snapshot(is_on_standby);
     }
     /// A server takes a snapshot. The first decides where a REPEATABLE READ transaction runs.
@@ -77,13 +77,13 @@ public:
     /// known. A write of everything.
     void sent_unknown();
     /// The last statement counts as a read, but runs code that may write.
-    void note_hidden_write() { unit_.may_commit |= !unit_.is_open; }
+    void note_hidden_write() { request_.may_commit |= !request_.is_open; }
     /// A server has completed a statement with this command tag (empty for EmptyQueryResponse); of
     /// COMMIT the tag "ROLLBACK" means that it failed. Only needed when has_session_effects().
     void completed(const statement_facts& facts, std::string_view tag);
-    /// A server has answered with an ErrorResponse: what the unit did outside of a transaction is
-    /// undone.
-    void failed() { unit_.has_failed = true; }
+    /// A server has answered with an ErrorResponse: what the request did outside of a transaction
+    /// is undone.
+    void failed() { request_.has_failed = true; }
     /// ReadyForQuery with its status: I, T or E.
     void ready(char status);
     /// The server that has the transaction is lost, and with it the transaction.
@@ -156,20 +156,20 @@ public:
     /// write.
     bool is_read_only_with_state() const { return is_read_only_ && is_written_ && has_only_set_; }
 
-    // The unit at work, or the last one when the next has not begun.
-    bool unit_writes() const { return unit_.writes; }  ///< Something counted as a write.
-    bool unit_is_at_work() const { return !unit_.is_over; }
-    bool unit_is_read() const { return unit_.is_read; }  ///< All proven to change nothing.
+    // The request at work, or the last one when the next has not begun.
+    bool request_writes() const { return request_.writes; }  ///< Something counted as a write.
+    bool request_is_running() const { return !request_.is_over; }
+    bool request_is_read() const { return request_.is_read; }  ///< All proven to change nothing.
     /// Something that was sent may have been committed: COMMIT, a write outside of a transaction.
-    bool unit_may_commit() const { return !unit_.is_over && unit_.may_commit; }
+    bool request_may_commit() const { return !request_.is_over && request_.may_commit; }
     /// A transaction is open behind all that was sent, unless something has failed.
-    bool unit_is_open() const { return unit_.is_over ? status_ != 'I' : unit_.is_open; }
+    bool request_is_open() const { return request_.is_over ? status_ != 'I' : request_.is_open; }
     /// Returns true if the end of a transaction has been sent, but its ReadyForQuery has not come.
-    bool unit_ends_transaction() const { return !unit_.is_over && unit_.has_sent_end; }
-    bool unit_is_single() const { return unit_.statements == 1; }
-    /// The schema may have changed, by the unit or by the transaction that it has ended: what the
-    /// catalog said of the database holds no longer.
-    bool unit_changes_schema() const { return unit_.changes_schema || ended_ddl_; }
+    bool request_ends_transaction() const { return !request_.is_over && request_.has_sent_end; }
+    bool request_is_single() const { return request_.statements == 1; }
+    /// The schema may have changed, by the request or by the transaction that it has ended: what
+    /// the catalog said of the database holds no longer.
+    bool request_changes_schema() const { return request_.changes_schema || ended_ddl_; }
     /// What is sent now runs in a transaction that is known to be READ ONLY.
     bool is_read_only() const { return is_read_only_; }
     /// Returns true if the transaction has run a setting that rules::may_balance_after() judges.
@@ -182,7 +182,7 @@ public:
     const written_tables& published() const;
 
 private:
-    struct unit {
+    struct request {
         std::uint32_t statements = 0;
         bool is_over = true;
         bool writes = false;
@@ -193,7 +193,7 @@ private:
         bool changes_schema = false;
         bool chooses_tenant = false;
         bool pins = false;       // an EXECUTE in it may leave session state
-        bool has_ended = false;  // a transaction, in this unit
+        bool has_ended = false;  // a transaction, in this request
         bool has_failed = false;
         bool has_sent_end = false;
         bool starts_with_begin = false;
@@ -209,7 +209,7 @@ private:
     }
     bool allows_standby(isolation level) const;
     void forget_sharing();
-    void begin_unit();
+    void begin_request();
     void note_end(const statement_facts& facts, bool writes);
     void note_written(const statement_facts& facts, const rules& rules,
                       const statement_context& context);
@@ -219,7 +219,7 @@ private:
     void set_isolation(const statement_facts& facts);
     void settle_default(bool is_committed);
 
-    unit unit_;
+    request request_;
     char status_ = 'I';
     bool is_in_block_ = false;  // as of the last statement completed
     pin_cause pin_ = pin_cause::none;
@@ -252,7 +252,7 @@ private:
 
     struct table_record {
         written_tables written;  // in the transaction
-        written_tables of_unit;
+        written_tables of_request;
         written_tables published;
     };
     table_record& tables();

@@ -127,7 +127,7 @@ analyzed_request analyze_query(session_state& session, const request_framing& fr
     auto& record = session.record;
     auto& work = session.work();
     if (!framing.is_whole) {
-        work.request.facts = client.home.unreadable_facts;
+        work.request.facts = client.worker.unreadable_facts;
         return {analyzed_request::kind::long_query};
     }
     work.needed_statements.clear();
@@ -226,14 +226,14 @@ std::optional<std::string_view> whole_query_text(std::span<const std::byte> mess
 bool is_command_query(const client& client)
 {
     const auto sql = whole_query_text(client.unread());
-    const auto facts = sql ? client.home.facts.find_or_analyze(*sql, client.text_rules) : nullptr;
+    const auto facts = sql ? client.worker.facts.find_or_analyze(*sql, client.text_rules) : nullptr;
     return facts && !facts->is_multi() && facts->first().destination == routing::destination::local;
 }
 
 const routing::query_facts_ptr& analyze(const client& client, session_work& work,
                                         std::string_view sql)
 {
-    work.request.facts = client.home.facts.find_or_analyze(sql, client.text_rules);
+    work.request.facts = client.worker.facts.find_or_analyze(sql, client.text_rules);
     return work.request.facts;
 }
 
@@ -270,15 +270,15 @@ void release_long_statement(session_state& session)
 runtime::task<std::shared_ptr<const routing::analyzed_text>>
 analyze_long_statement(client& client, std::size_t request_bytes)
 {
-    auto& home = client.home;
+    auto& worker = client.worker;
     const auto sql = find_long_statement(client.input.bytes().first(request_bytes));
     if (sql.empty()) co_return nullptr;
     // A copy, because the session may end before the side thread does.
     const auto text = std::make_shared<routing::analyzed_text>();
     text->sql = sql;
-    runtime::awaited_value<routing::query_facts_ptr> facts{home.loop, client.events, event_login};
-    const bool is_taken = home.services.analyses.run(
-        [text, bounds = home.facts.bounds(), deliver = facts.deliver(),
+    runtime::awaited_value<routing::query_facts_ptr> facts{worker.loop, client.events, event_login};
+    const bool is_taken = worker.services.analyses.run(
+        [text, bounds = worker.facts.bounds(), deliver = facts.deliver(),
          is_wanted = facts.is_wanted()] {
             try {
                 if (is_wanted()) deliver(routing::analyze(text->sql, bounds));
@@ -286,21 +286,21 @@ analyze_long_statement(client& client, std::size_t request_bytes)
                 deliver(nullptr);
             }
         },
-        std::to_string(home.loop.index()));
+        std::to_string(worker.loop.index()));
     if (is_taken)
         co_await client.wait_until([&] { return facts.is_there(); },
                                    {.ends_at = interruption::cancel});
     if (facts.is_there()) text->facts = facts.take();
     if (!text->facts) co_return nullptr;
-    home.facts.borrow(text);
+    worker.facts.borrow(text);
     co_return text;
 }
 
 request_outline::entry request_outline::analyze(std::string_view sql) const
 {
     if (sql.size() > inline_analysis_bytes_max)
-        return {.facts = client_.home.facts.find_borrowed(sql), .long_text = sql};
-    return {client_.home.facts.find_or_analyze(sql, client_.text_rules)};
+        return {.facts = client_.worker.facts.find_borrowed(sql), .long_text = sql};
+    return {client_.worker.facts.find_or_analyze(sql, client_.text_rules)};
 }
 
 request_outline::entry request_outline::statement_named(std::string_view name) const
@@ -423,7 +423,7 @@ std::string_view tag_of_begin(const sole_statement& begin)
 void add_completion(session_state& session, std::string_view tag)
 {
     auto& work = session.work();
-    auto& out = session.home().replies;
+    auto& out = session.worker().replies;
     if (work.request.items.empty()) drop_unnamed_objects(session.record, work);
     for (const auto& item : work.request.items) {
         if (item.type == 'P') {

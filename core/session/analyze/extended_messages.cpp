@@ -171,7 +171,7 @@ request_message decode_message_head(const client& client, const session_record& 
     item.name_bytes = static_cast<std::uint32_t>(first_end);
     if (header.type == 'P') {
         auto statement = std::make_shared<prepared_statement>();
-        statement->id = client.home.statement_ids.next();
+        statement->id = client.worker.statement_ids.next();
         statement->name = significant_part(text.substr(0, first_end));
         const auto sql = text.substr(first_end + 1);
         statement->text = runtime::log::beginning_of(sql.substr(0, sql.find('\0')));
@@ -247,10 +247,10 @@ bool changes_session_state(const session_record& record, const request_message& 
     }
 }
 
-bool has_pending_state_change(session_work& work, const server_link& link)
+bool has_pending_state_change(session_work& work, const server_connection& server)
 {
     if (work.progress.has_pending_state_change() &&
-        (link.ledger.is_settled() || link.ledger.is_skipping()))
+        (server.ledger.is_settled() || server.ledger.is_skipping()))
         work.progress.confirm_state_change();
     return work.progress.has_pending_state_change();
 }
@@ -338,7 +338,7 @@ void learn_parameter_types(const client& client, const prepared_statement& state
     statement.inferred.learn(description, statement.declared_types, have_same_oids);
 }
 
-void on_parameter_description(session_state& session, server_link& link,
+void on_parameter_description(session_state& session, server_connection& server,
                               const protocol::step& reply, std::span<const std::byte> description)
 {
     const auto described =
@@ -348,8 +348,8 @@ void on_parameter_description(session_state& session, server_link& link,
     learn_parameter_types(session.client, statement, description);
     // A description of many thousands of parameters is streamed, so its types are not recorded.
     if (!statement.inferred.are_known()) pin(session, "a long statement");
-    const auto entry = link.statements.find(statement.link_name());
-    if (entry != link.statements.end() && entry->second.id == statement.id)
+    const auto entry = server.statements.find(statement.link_name());
+    if (entry != server.statements.end() && entry->second.id == statement.id)
         entry->second.types = statement.inferred.hash();
 }
 

@@ -30,7 +30,7 @@ void apply_message(session_work& work, const request_message& item);
 bool changes_session_state(const session_record& record, const request_message& item);
 /// Returns true while a message that changes settings or statement names is unanswered. Messages
 /// that depend on it must wait, or the session might replay the wrong state.
-bool has_pending_state_change(session_work& work, const server_link& link);
+bool has_pending_state_change(session_work& work, const server_connection& server);
 /// Returns true if the message names a statement that has another name on server connections.
 bool is_renamed(const request_message& item);
 /// Returns the statement that the server needs before this message, or null if none is known.
@@ -58,7 +58,7 @@ void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names
 void learn_parameter_types(const client& client, const prepared_statement& statement,
                            std::span<const std::byte> description);
 /// Records the parameter types in a server's reply to a Describe.
-void on_parameter_description(session_state& session, server_link& link,
+void on_parameter_description(session_state& session, server_connection& server,
                               const protocol::step& reply, std::span<const std::byte> description);
 
 }  // namespace pgtorii::core

@@ -32,7 +32,7 @@ std::uint64_t content_of(const client& client, const session_record& record,
     add({reinterpret_cast<const char*>(&defaults), sizeof defaults});
     // DDL may change the result type, and the server would then reject the old plan (0A000).
     add(std::to_string(client.catalog().generation));
-    return client.home.statement_ids.content_of(std::move(key));
+    return client.worker.statement_ids.content_of(std::move(key));
 }
 
 /// Returns the session's prepared statements at this point of the request, in order of creation.
@@ -106,7 +106,7 @@ prepared_ptr as_parsed_now(const client& client, session_record& record, prepare
     statement->search_path = std::move(search_path);
     if (known->shared_name.empty()) return statement;
     // The statement under the old shared name may have been parsed with other settings.
-    statement->id = client.home.statement_ids.next();
+    statement->id = client.worker.statement_ids.next();
     statement->content = content_of(client, record, *statement);
     statement->shared_name =
         statement->content == 0 ? std::string{} : shared_name_of(statement->content);
@@ -132,16 +132,16 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
             return known;
     }
     auto statement = std::make_shared<prepared_statement>();
-    statement->id = client.home.statement_ids.next();
+    statement->id = client.worker.statement_ids.next();
     statement->name = significant_part(parse.statement);
     statement->text = parse.query;
     for (std::size_t i = 0; i < parse.type_count; ++i)
         statement->declared_types.push_back(parse.type(i));
     statement->infers_types = has_undeclared_parameter(statement->text, statement->declared_types);
-    statement->facts = client.home.facts.find_or_analyze(parse.query, client.text_rules);
+    statement->facts = client.worker.facts.find_or_analyze(parse.query, client.text_rules);
     if (parse.type_count > 0)
-        statement->facts = client.home.declared_types.add_to(std::move(statement->facts),
-                                                             statement->declared_types);
+        statement->facts = client.worker.declared_types.add_to(std::move(statement->facts),
+                                                               statement->declared_types);
     statement->text_settings = record.settings.text_settings_now();
     statement->search_path = record.settings.search_path_now();
     // A statement that names or lists prepared statements is not shared. Shared statements are
@@ -204,15 +204,15 @@ void note_text_setting_changed(session_record& record, const checkout& checkout)
     mark(record.prepared.find({}));
     record.last_unnamed = nullptr;
     // A later statement with the same text must not reuse one that may be parsed differently.
-    for (const auto& link : checkout.links) {
-        for (auto& [name, entry] : link->statements) entry.content = 0;
+    for (const auto& server : checkout.connections) {
+        for (auto& [name, entry] : server->statements) entry.content = 0;
     }
 }
 
 void close_everywhere(const checkout& checkout, const std::string& name)
 {
-    for (const auto& link : checkout.links) {
-        if (link->statements.contains(name)) link->names_to_close.push_back(name);
+    for (const auto& server : checkout.connections) {
+        if (server->statements.contains(name)) server->names_to_close.push_back(name);
     }
 }
 
@@ -225,22 +225,22 @@ void close_locally(session_state& session, const request_message& item)
         session.record.prepared.remove(item.statement->name);
         close_everywhere(session.checkout, item.statement->name);
     }
-    session.home().replies.close_complete();
+    session.worker().replies.close_complete();
 }
 
-void note_prepared(const client& client, session_record& record, server_link& link,
+void note_prepared(const client& client, session_record& record, server_connection& server,
                    const std::string& name, std::string_view text)
 {
     auto statement = std::make_shared<prepared_statement>();
-    statement->id = client.home.statement_ids.next();
+    statement->id = client.worker.statement_ids.next();
     statement->name = name;
     statement->text = text;
     statement->is_sql = true;
     statement->infers_types = read_prepare_command(text).infers_types;
-    statement->facts = client.home.facts.find_or_analyze(text, client.text_rules);
+    statement->facts = client.worker.facts.find_or_analyze(text, client.text_rules);
     statement->text_settings = record.settings.text_settings_now();
     statement->search_path = record.settings.search_path_now();
-    link.statements[name] = {statement->id, 0};
+    server.statements[name] = {statement->id, 0};
     record.prepared.add_undescribed(std::move(statement));
 }
 
@@ -253,13 +253,13 @@ void note_closed(session_record& record, const checkout& checkout, const prepare
 }
 
 void forget_statements(session_record& record, const checkout& checkout, session_work& work,
-                       server_link& link, const std::string& name)
+                       server_connection& server, const std::string& name)
 {
     const auto forget = [&](const std::string& each) {
         const auto known = record.prepared.find(each);
-        const auto entry = link.statements.find(each);
-        const bool is_on_server = entry != link.statements.end();
-        if (is_on_server && known && entry->second.id == known->id) link.statements.erase(entry);
+        const auto entry = server.statements.find(each);
+        const bool is_on_server = entry != server.statements.end();
+        if (is_on_server && known && entry->second.id == known->id) server.statements.erase(entry);
         record.prepared.remove(each);
         work.names.forget(each);
         close_everywhere(checkout, each);
@@ -267,14 +267,14 @@ void forget_statements(session_record& record, const checkout& checkout, session
     if (!name.empty() && name != "all") return forget(name);
     // The unnamed statement survives DEALLOCATE ALL. Only a Query or another Parse drops it.
     std::vector<std::string> names;
-    for (const auto& each : checkout.links) {
+    for (const auto& each : checkout.connections) {
         for (const auto& [known, id] : each->statements) {
             if (!known.empty()) names.push_back(known);
         }
     }
     for (const auto& each : names) forget(each);
     // The statements of this connection's earlier sessions are gone too.
-    for (auto& [known, entry] : link.statements) {
+    for (auto& [known, entry] : server.statements) {
         if (!known.empty()) entry = {};
     }
     record.prepared.clear_named();

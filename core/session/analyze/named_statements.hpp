@@ -53,7 +53,7 @@ void close_everywhere(const checkout& checkout, const std::string& name);
 /// Applies a Close, and appends CloseComplete to the messages being built for the client.
 void close_locally(session_state& session, const request_message& item);
 /// Records that a server has run PREPARE.
-void note_prepared(const client& client, session_record& record, server_link& link,
+void note_prepared(const client& client, session_record& record, server_connection& server,
                    const std::string& name, std::string_view text);
 /// Records that a server has closed a statement of the client.
 void note_closed(session_record& record, const checkout& checkout,
@@ -61,7 +61,7 @@ void note_closed(session_record& record, const checkout& checkout,
 /// Records that a server has run DEALLOCATE, or DEALLOCATE ALL if `name` is empty. Drops only what
 /// the server is known to have had, since a new statement may have been sent under the name.
 void forget_statements(session_record& record, const checkout& checkout, session_work& work,
-                       server_link& link, const std::string& name);
+                       server_connection& server, const std::string& name);
 
 /// Drops the unnamed statement and portal, as every Query does, even one answered locally.
 inline void drop_unnamed_objects(session_record& record, session_work& work)

@@ -74,7 +74,7 @@ void pin_for_state(session_state& session, const statement_effects& found)
 void pin_for_unknown_effects(session_state& session, uncertainty cause)
 {
     const auto& work = session.work();
-    const bool is_long = work.request.facts == session.home().unreadable_facts;
+    const bool is_long = work.request.facts == session.worker().unreadable_facts;
     const bool uses_state_check =
         routing::is_unlikely(cause) ||
         (cause == uncertainty::unparsed && is_trusted(session.client, uncertainty::function));
@@ -83,59 +83,59 @@ void pin_for_unknown_effects(session_state& session, uncertainty cause)
 }
 
 /// Records that the connection may have settings that the session has not recorded.
-void mark_unknown_state(const checkout& checkout, pending_effects& effects, server_link& link,
-                        uncertainty cause)
+void mark_unknown_state(const checkout& checkout, pending_effects& effects,
+                        server_connection& server, uncertainty cause)
 {
-    link.residue.add_unknown_state(cause, link.node() != checkout.main_node());
+    server.residue.add_unknown_state(cause, server.node() != checkout.main_node());
     effects.note_unknown_state();
 }
 
-void note_unknown_state(session_state& session, server_link& link, uncertainty cause)
+void note_unknown_state(session_state& session, server_connection& server, uncertainty cause)
 {
-    link.doubt_mark_statement();
-    link.doubt_reset_statements();
+    server.doubt_mark_statement();
+    server.doubt_reset_statements();
     if (routing::is_unlikely(cause) && !needs_effect_analysis(session.client, session.checkout))
         return;
-    link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
-                                                 : residue::names_by_code);
-    link.residue.add(residue::hidden_settings);
-    link.may_have_odd_settings = true;
+    server.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
+                                                   : residue::names_by_code);
+    server.residue.add(residue::hidden_settings);
+    server.may_have_odd_settings = true;
     if (is_trusted(session.client, cause)) return;
     session.work().progress.is_sole_pin_cause =
         !session.pinning.is_pinned() && !session.effects.search_path_may_differ() &&
         !has_unknown_state(session.checkout, session.effects);
-    mark_unknown_state(session.checkout, session.effects, link, cause);
+    mark_unknown_state(session.checkout, session.effects, server, cause);
     if (!routing::is_unlikely(cause) || cause == uncertainty::no_facts)
         session.effects.note_private_plans();
     pin_for_unknown_effects(session, cause);
     if (!needs_effect_analysis(session.client, session.checkout)) return;
     session.effects.note_search_path_change();
-    if (session.is_main(link)) session.effects.note_unknown_code_on_primary();
+    if (session.is_main(server)) session.effects.note_unknown_code_on_primary();
 }
 
 /// Records on the connection the custom settings that a statement may define, before it is sent.
 /// The session adopts them only when the statement has run (apply_effects). Until then they count
 /// as another session's, which at worst costs a new connection.
-void note_custom_names(session_state& session, server_link& link, const auto& facts)
+void note_custom_names(session_state& session, server_connection& server, const auto& facts)
 {
     const bool is_refused =
         session.transaction.status() == 'E' && !session.work().progress.may_end_failed_state;
-    if (is_refused || !link.custom_names.add(facts, session.client.identity())) return;
-    if (link.custom_names == session.record.custom_names)
-        link.custom_names = session.record.custom_names;
+    if (is_refused || !server.custom_names.add(facts, session.client.identity())) return;
+    if (server.custom_names == session.record.custom_names)
+        server.custom_names = session.record.custom_names;
 }
 
 /// In session pooling, makes the next read check whether it must still go to the primary.
-void recheck_read_pin(session_state& session, server_link& link,
+void recheck_read_pin(session_state& session, server_connection& server,
                       const routing::statement_facts& facts)
 {
     auto& tracker = session.record.tracker;
     const bool may_change = facts.calls_set_config ||
                             (facts.creates_temp && !facts.drops_at_commit) ||
                             (tracker.is_pinned() && (facts.effects_unknown || may_end_pin(facts)));
-    if (!may_change || !session.is_main(link)) return;
+    if (!may_change || !session.is_main(server)) return;
     tracker.doubt_pin();
-    mark_unknown_state(session.checkout, session.effects, link, uncertainty::no_facts);
+    mark_unknown_state(session.checkout, session.effects, server, uncertainty::no_facts);
 }
 
 void note_temporary(session_state& session, const statement_effects& found)
@@ -175,8 +175,8 @@ bool is_rollback(session_state& session)
 {
     const auto& work = session.work();
     const auto& tracker = session.record.tracker;
-    return tracker.unit_is_single() && !work.request.is_pipeline && !work.progress.has_failed() &&
-           work.request.items.empty() && work.request.facts &&
+    return tracker.request_is_single() && !work.request.is_pipeline &&
+           !work.progress.has_failed() && work.request.items.empty() && work.request.facts &&
            work.request.facts->first().kind == statement_kind::rollback;
 }
 
@@ -225,56 +225,56 @@ void show_read_pin(session_state& session)
     session.pinning.list_unless_pinned(is_relevant ? reason : nullptr);
 }
 
-void note_effects(session_state& session, server_link& link, const statement_effects& found)
+void note_effects(session_state& session, server_connection& server, const statement_effects& found)
 {
     auto& effects = session.effects;
     auto& pinning = session.pinning;
-    const bool is_main = session.is_main(link);
+    const bool is_main = session.is_main(server);
     const bool is_main_free = pinning.state_node() < 0;
     if (found.state != 0) {
         if (found.state != statement_effects::recorded_settings)
-            link.residue.add(residue::pinning_state);
+            server.residue.add(residue::pinning_state);
         if (found.leaves(statement_effects::connections))
-            link.residue.add(residue::permanent_state);
+            server.residue.add(residue::permanent_state);
         if (found.leaves(statement_effects::temporary_tables)) {
             note_temporary(session, found);
-            link.catalog_counters.note_known_write(session.now());
+            server.catalog_counters.note_known_write(session.now());
         }
         if (found.computes_local_name) {
-            link.custom_names.add_computed_locally();
+            server.custom_names.add_computed_locally();
             session.record.custom_names.add_computed_locally();
         }
         pin_for_state(session, found);
         if (found.leaves(statement_effects::settings | statement_effects::set_by_code) ||
             found.uncertainty >= uncertainty::unparsed)
-            link.listed_settings.expect_change();
+            server.listed_settings.expect_change();
         if (found.leaves(statement_effects::settings | statement_effects::custom_settings)) {
-            link.residue.add(residue::names_by_code);
+            server.residue.add(residue::names_by_code);
             if (found.leaves(statement_effects::namespace_))
                 effects.note_private_plans();  // a setting with an unknown name may affect plans
-            mark_unknown_state(session.checkout, effects, link, uncertainty::function);
+            mark_unknown_state(session.checkout, effects, server, uncertainty::function);
         }
         if (found.leaves(statement_effects::custom_settings))
             session.record.tracker.pin(routing::session_tracker::pin_cause::custom_setting);
         if (found.leaves(statement_effects::anything))
-            note_unknown_state(session, link, found.uncertainty);
+            note_unknown_state(session, server, found.uncertainty);
     }
     // The code may have been replaced since its analysis.
-    if (found.has_replaceable_code) link.residue.add(residue::hidden_settings);
+    if (found.has_replaceable_code) server.residue.add(residue::hidden_settings);
     const bool pins_code =
         session.checkout.shares_connections() &&
         session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, pin_reason_for(uncertainty::function));
     if (!is_main && is_main_free) pinning.withdraw_suspicion();
-    link.judged_names.add(found.uncertainty == uncertainty::none ? found.used_names
-                                                                 : routing::all_names);
+    server.judged_names.add(found.uncertainty == uncertainty::none ? found.used_names
+                                                                   : routing::all_names);
     if (found.folds_settings) effects.note_private_plans();
     effects.catalog.add_ddl(found.ddl, found.changed_names);
     if (!is_main || !needs_effect_analysis(session.client, session.checkout)) return;
     // RESET undoes a login trigger's settings, but the connection for catalog lookups still has
     // them.
     if (found.leaves(statement_effects::namespace_) ||
-        (link.residue.has(residue::login_trigger) &&
+        (server.residue.has(residue::login_trigger) &&
          found.leaves(statement_effects::recorded_settings)))
         effects.note_search_path_change();
     if (found.catalog == routing::catalog_effect::unknown ||
@@ -289,20 +289,20 @@ void note_effects(session_state& session, server_link& link, const statement_eff
             session.client.catalog().min_revision_for(session.work().request.catalog_revision));
 }
 
-void note_defined_settings(session_state& session, server_link& link,
+void note_defined_settings(session_state& session, server_connection& server,
                            const routing::statement_facts& facts)
 {
     for_each_nested_statement(
         session.record, session.work(), facts, [&](const routing::statement_facts& each) {
             if (each.told_settings.empty())
-                note_custom_names(session, link, each);
-            else if (link.unconfirmed_names.add(each, session.client.identity()))
+                note_custom_names(session, server, each);
+            else if (server.unconfirmed_names.add(each, session.client.identity()))
                 session.effects.note_unconfirmed_names();
             if (may_change_literals(session.record, each)) session.effects.note_private_plans();
             if (each.names_settings) session.effects.catalog.note_setting_names();
 
             if (session.pinning.is_pinned() && may_end_pin(each)) session.pinning.request_check();
-            if (!session.checkout.shares_connections()) recheck_read_pin(session, link, each);
+            if (!session.checkout.shares_connections()) recheck_read_pin(session, server, each);
         });
 }
 
@@ -311,20 +311,20 @@ void note_temporary_ddl(session_record& record, const routing::query_facts& text
     for (const auto& each : text.statements) note_altered_tables(record.temporary, each);
 }
 
-void note_bound_settings(session_state& session, server_link& link,
+void note_bound_settings(session_state& session, server_connection& server,
                          const prepared_statement& executed)
 {
     // These setting names come from Bind parameters. note_defined_settings() has already arranged
     // to ask the server which of them were defined.
     for (const auto& name : executed.bound_names)
-        link.unconfirmed_names.add(name, session.client.identity());
+        server.unconfirmed_names.add(name, session.client.identity());
     const std::span<const routing::assignment> assignments = executed.bound_assignments;
-    note_custom_names(session, link, assignments);
+    note_custom_names(session, server, assignments);
     if (std::ranges::any_of(assignments, affects_parsing, &routing::assignment::name))
         session.effects.note_private_plans();
 }
 
-bool review_transaction_effects(session_state& session, server_link& link, char status)
+bool review_transaction_effects(session_state& session, server_connection& server, char status)
 {
     auto& effects = session.effects;
     auto& progress = session.work().progress;
@@ -351,14 +351,14 @@ bool review_transaction_effects(session_state& session, server_link& link, char 
         effects.catalog.add_ddl(effects.catalog.scope(), routing::tree_members);
     const bool has_concurrent_ddl =
         used != 0 && (precedes_own_ddl || catalog.has_changed_since(relied_on, used) ||
-                      !link.plan_age.is_current(catalog.name_hidden_at(), false));
+                      !server.plan_age.is_current(catalog.name_hidden_at(), false));
     if (has_concurrent_ddl) {
         session.cluster().invalidate_results(session.client.database());
         effects.catalog.note_concurrent_ddl();
     }
     if (has_concurrent_ddl ||
-        (effects.commit_may_run_code() && !link.residue.has(residue::unknown_state)))
-        note_unknown_state(session, link, uncertainty::no_facts);
+        (effects.commit_may_run_code() && !server.residue.has(residue::unknown_state)))
+        note_unknown_state(session, server, uncertainty::no_facts);
     session.pinning.note_answer();
     if (status == 'I') effects.end_transaction();
     // After known DDL, a query for catalog changes would always find some, so assume the worst.
@@ -367,7 +367,7 @@ bool review_transaction_effects(session_state& session, server_link& link, char 
         session.record.temporary.forget();
     }
     if (!effects.facts_may_be_stale()) return false;
-    const bool can_check = status == 'I' && link.ledger.is_idle() && !progress.is_open_ended() &&
+    const bool can_check = status == 'I' && server.ledger.is_idle() && !progress.is_open_ended() &&
                            !session.client.is_over() && !session.work().internal.is_reading() &&
                            !has_queued(session.work());
     if (can_check)
@@ -384,7 +384,7 @@ void withdraw_ddl(session_state& session)
     if (session.work().progress.is_sole_pin_cause) (void)effects.catalog.take_unknown_change();
 }
 
-void withdraw_effects(session_state& session, server_link& link)
+void withdraw_effects(session_state& session, server_connection& server)
 {
     auto& effects = session.effects;
     // In a transaction block, the earlier statements still count.
@@ -396,7 +396,7 @@ void withdraw_effects(session_state& session, server_link& link)
     if (!session.work().progress.is_sole_pin_cause ||
         (session.pinning.state_kinds() & pinning::long_statement) != 0)
         return;
-    link.residue.remove(residue::unknown_state);
+    server.residue.remove(residue::unknown_state);
     effects.confirm_state();
     if (is_alone) effects.end_transaction();
     if (session.checkout.shares_connections())
@@ -412,7 +412,7 @@ void publish_ddl(session_state& session, bool has_ended, char status)
     auto& catalog = session.client.catalog();
     // Statements that the transaction prepares from now on may have another result type.
     if (!has_ended) {
-        if (session.record.tracker.unit_changes_schema()) ++catalog.generation;
+        if (session.record.tracker.request_changes_schema()) ++catalog.generation;
         return;
     }
     effects.ddl_series.note_ddl();
@@ -426,14 +426,14 @@ void publish_ddl(session_state& session, bool has_ended, char status)
         session.cluster().links.doubt_defaults();
     if (effects.catalog.take_new_defaults()) session.cluster().links.forget_welcomes();
     // After AND CHAIN, the request's DDL may be in the new transaction.
-    if (status == 'I' || session.record.tracker.unit_is_single()) effects.catalog.forget_ddl();
+    if (status == 'I' || session.record.tracker.request_is_single()) effects.catalog.forget_ddl();
 }
 
 bool has_unknown_state(const checkout& checkout, const pending_effects& effects)
 {
     return effects.may_have_unknown_state() &&
-           std::ranges::any_of(checkout.links, [](const auto& link) {
-               return link->residue.has(residue::unknown_state);
+           std::ranges::any_of(checkout.connections, [](const auto& server) {
+               return server->residue.has(residue::unknown_state);
            });
 }
 
@@ -446,11 +446,12 @@ bool may_check_primary(const session_record& record, const transaction& transact
 }
 
 std::vector<std::string> foreign_statements(const session_record& record, const checkout& checkout,
-                                            const session_work& work, const server_link& link,
+                                            const session_work& work,
+                                            const server_connection& server,
                                             const routing::query_facts& facts)
 {
     std::vector<std::string> found;
-    if (link.statements.empty() || (!facts.names_statements && !facts.runs_hidden_code)) {
+    if (server.statements.empty() || (!facts.names_statements && !facts.runs_hidden_code)) {
         return found;
     }
     const auto is_foreign = [&](const std::string& name, const placed_statement& entry) {
@@ -464,8 +465,8 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
         return !made || made->id != entry.id;
     };
     const auto add_if_foreign = [&](const std::string& name) {
-        const auto entry = link.statements.find(name);
-        if (entry != link.statements.end() && is_foreign(name, entry->second))
+        const auto entry = server.statements.find(name);
+        if (entry != server.statements.end() && is_foreign(name, entry->second))
             found.push_back(name);
     };
     bool refers_to_all = false;
@@ -481,7 +482,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     for (const auto& each : facts.statements) for_each_nested_statement(record, work, each, visit);
     if (!refers_to_all && !may_refer_to_any) return found;
     found.clear();
-    for (const auto& [name, entry] : link.statements) {
+    for (const auto& [name, entry] : server.statements) {
         // No application refers to the names that pgtorii generates for shared statements.
         const bool is_referenced = refers_to_all || !name.starts_with(shared_name_prefix);
         if (is_referenced && is_foreign(name, entry)) found.push_back(name);
@@ -489,16 +490,16 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     return found;
 }
 
-void pin_for_unparsed_text(session_state& session, server_link& link,
+void pin_for_unparsed_text(session_state& session, server_connection& server,
                            const routing::statement_facts& facts)
 {
     if (facts.kind != statement_kind::unparsed || !facts.keeps_custom_setting) return;
     auto found = statement_effects::harmless();
     found.state = statement_effects::custom_settings;
-    note_effects(session, link, found);
+    note_effects(session, server, found);
 }
 
-void pin_for_completed(session_state& session, const server_link& link,
+void pin_for_completed(session_state& session, const server_connection& server,
                        const routing::statement_facts& facts, bool has_taken_effect)
 {
     struct cause {
@@ -524,7 +525,7 @@ void pin_for_completed(session_state& session, const server_link& link,
     bool is_first = true;
     for (const auto& each : causes) {
         if (!each.applies) continue;
-        if (std::exchange(is_first, false)) session.pinning.note_state(each.why, link.node());
+        if (std::exchange(is_first, false)) session.pinning.note_state(each.why, server.node());
         pin(session, each.why, until, each.state_kinds);
     }
 }

@@ -24,27 +24,27 @@ void pin_if_tracker_pinned(session_state& session);
 /// Shows in SHOW POOL_PINS why the session's reads stay on the primary, for as long as they do.
 void show_read_pin(session_state& session);
 
-/// Records the state that a statement with these effects may leave on `link`, and pins the session
-/// for it.
-void note_effects(session_state& session, server_link& link,
+/// Records the state that a statement with these effects may leave on `server`, and pins the
+/// session for it.
+void note_effects(session_state& session, server_connection& server,
                   const routing::statement_effects& found);
-/// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
-void note_defined_settings(session_state& session, server_link& link,
+/// Records the custom settings that a statement defines on `server`, and whether it may end a pin.
+void note_defined_settings(session_state& session, server_connection& server,
                            const routing::statement_facts& facts);
 /// Records the custom settings that set_config() defines through Bind parameters.
-void note_bound_settings(session_state& session, server_link& link,
+void note_bound_settings(session_state& session, server_connection& server,
                          const prepared_statement& executed);
 
 /// Records what a query does to the session's temporary tables. Call it after note_effects().
 void note_temporary_ddl(session_record& record, const routing::query_facts& text);
-/// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
+/// Handles the end of a transaction on `server`, which has reported `status`. Returns true if the
 /// client's ReadyForQuery must wait until the server has been asked for catalog changes.
-bool review_transaction_effects(session_state& session, server_link& link, char status);
+bool review_transaction_effects(session_state& session, server_connection& server, char status);
 /// Records that the DDL of the transaction has been rolled back.
 void withdraw_ddl(session_state& session);
 /// Takes back the pin and the catalog changes that were assumed for a transaction's only statement,
 /// because the server has rejected it before running it.
-void withdraw_effects(session_state& session, server_link& link);
+void withdraw_effects(session_state& session, server_connection& server);
 /// Reports the DDL of a transaction to the catalog cache, before the client gets ReadyForQuery.
 void publish_ddl(session_state& session, bool has_ended, char status);
 /// Returns true if one of the session's servers may have unrecorded settings.
@@ -53,18 +53,19 @@ bool has_unknown_state(const checkout& checkout, const pending_effects& effects)
 /// is only inside a transaction: between transactions the check runs as soon as the client pauses.
 bool may_check_primary(const session_record& record, const transaction& transaction,
                        const checkout& checkout);
-/// Returns the names of other sessions' statements on `link` that this text may name or list.
+/// Returns the names of other sessions' statements on `server` that this text may name or list.
 std::vector<std::string> foreign_statements(const session_record& record, const checkout& checkout,
-                                            const session_work& work, const server_link& link,
+                                            const session_work& work,
+                                            const server_connection& server,
                                             const routing::query_facts& facts);
 
 /// Pins the session for state that a completed statement has left on this server only.
 /// `has_taken_effect`: a LISTEN or LOAD has taken effect.
-void pin_for_completed(session_state& session, const server_link& link,
+void pin_for_completed(session_state& session, const server_connection& server,
                        const routing::statement_facts& facts, bool has_taken_effect);
 /// Pins the session if a text that pgtorii could not parse may have set a custom setting. Call it
 /// once the server has begun to run the text.
-void pin_for_unparsed_text(session_state& session, server_link& link,
+void pin_for_unparsed_text(session_state& session, server_connection& server,
                            const routing::statement_facts& facts);
 
 }  // namespace pgtorii::core

@@ -86,9 +86,9 @@ bool is_enforced_read_only(session_state& session, const routing::query_facts& t
     constexpr int first_without_reset = 16;
     if (!session.record.tracker.is_read_only() || text.is_multi()) return false;
     if (text.first().copies_table) return true;
-    const auto* const link = session.checkout.main_connection();
-    return text.first().kind == statement_kind::select && link &&
-           link->major_version >= first_without_reset;
+    const auto* const server = session.checkout.main_connection();
+    return text.first().kind == statement_kind::select && server &&
+           server->major_version >= first_without_reset;
 }
 
 /// Returns true for a read-only transaction on the primary that keeps using new names, as pg_dump
@@ -213,8 +213,8 @@ runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_
                                    clock::time_point until)
 {
     auto& client = session.client;
-    auto& home = session.home();
-    const auto left = until - home.loop.now();
+    auto& worker = session.worker();
+    const auto left = until - worker.loop.now();
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_effect_analysis(
         client,

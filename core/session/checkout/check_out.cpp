@@ -31,16 +31,16 @@ using runtime::task;
 namespace {
 
 /// Reports to the client that the connection was lost before any of the request was sent.
-void report_lost_connection(session_state& session, server_link& link)
+void report_lost_connection(session_state& session, server_connection& server)
 {
     auto& client = session.client;
-    const int node = link.node();
+    const int node = server.node();
     auto situation = loss_between_requests(session, true);
     situation.is_awaited = true;
     if (loss_of(situation) == loss::session_ends)
         return client.end_session(connection_lost_error(node));
     client.refuse(error_of_loss(situation, node));
-    drop_connection(session, link);
+    drop_connection(session, server);
     if (situation.in_transaction) lose_transaction(session);
 }
 
@@ -94,13 +94,13 @@ task<opening> obtain_connection(client& client, checkout& checkout, int node, bo
 void leave_former_pool(session_state& session)
 {
     auto& checkout = session.checkout;
-    for (std::size_t i = checkout.links.size(); i-- > 0;) {
-        auto& link = *checkout.links[i];
-        if (link.home() != session.client.pool && link.node() != checkout.main_node() &&
-            link.status == 'I' && link.ledger.is_idle() &&
-            !link.residue.has(residue::unknown_state) &&
-            link.node() != session.pinning.state_node())
-            drop_connection(session, link);
+    for (std::size_t i = checkout.connections.size(); i-- > 0;) {
+        auto& server = *checkout.connections[i];
+        if (server.owning_pool() != session.client.pool && server.node() != checkout.main_node() &&
+            server.status == 'I' && server.ledger.is_idle() &&
+            !server.residue.has(residue::unknown_state) &&
+            server.node() != session.pinning.state_node())
+            drop_connection(session, server);
     }
 }
 
@@ -141,7 +141,7 @@ task<bool> find_server(session_state& session, request_route& route,
     // The server may have restarted during the wait. Find that out before the request is sent.
     auto* const held = session.checkout.main_connection();
     if (held && held->ledger.is_idle() && held->transport.is_readable())
-        internal_messages{session.home(), *held}.sync().send();
+        internal_messages{session.worker(), *held}.sync().send();
     co_return true;
 }
 
@@ -150,13 +150,13 @@ task<bool> begin_on_next_primary(session_state& session)
     auto& client = session.client;
     const auto until = session.now() + client.settings->failover_hold_timeout;
     while (co_await session.checkout.wait_for_primary(until)) {
-        auto* const link = co_await move_to_next_primary(session);
-        if (!link) co_return false;
-        if (co_await resume_displaced(session, *link)) co_return true;
+        auto* const server = co_await move_to_next_primary(session);
+        if (!server) co_return false;
+        if (co_await resume_displaced(session, *server)) co_return true;
         // This worker's cluster state may still show the lost server as the primary.
-        const int node = link->node();
-        const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
-        drop_connection(session, *link);
+        const int node = server->node();
+        const bool is_lost = server->is_broken() || !may_begin_on(session.cluster(), *server);
+        drop_connection(session, *server);
         if (!is_lost || session.now() >= until) break;
         (void)co_await is_gone(client, session.checkout, node);
     }
@@ -256,11 +256,11 @@ bool is_statement_error(std::string_view sqlstate)
 }
 
 /// Returns true if a healthy server has rejected the replay of the session's state.
-bool has_refused_state(const session_state& session, const server_link& link)
+bool has_refused_state(const session_state& session, const server_connection& server)
 {
     const auto* const error = session.work().internal.last_error();
     return error && is_statement_error(error->sqlstate) && session.transaction.status() == 'I' &&
-           !link.is_broken() && !session.pinning.is_pinned() && !has_unmovable_state(session);
+           !server.is_broken() && !session.pinning.is_pinned() && !has_unmovable_state(session);
 }
 
 /// Returns true if the request only resets these settings. An empty list stands for the role and
@@ -310,8 +310,9 @@ bool is_served_without_setting(client& client, session_record& record, const ses
 
 /// Handles a connection that cannot serve the request in its `state`. Sets `must_be_unused` if the
 /// next attempt needs a connection that no session has used.
-bool handle_unusable_connection(session_state& session, request_route& route, server_link& link,
-                                connection_readiness state, bool& must_be_unused)
+bool handle_unusable_connection(session_state& session, request_route& route,
+                                server_connection& server, connection_readiness state,
+                                bool& must_be_unused)
 {
     if (state == connection_readiness::not_shareable) {
         session.record.tracker.keep_transaction();
@@ -320,10 +321,10 @@ bool handle_unusable_connection(session_state& session, request_route& route, se
         return true;
     }
     const bool is_main = route.node == session.checkout.main_node();
-    if (is_main && has_refused_state(session, link)) {
+    if (is_main && has_refused_state(session, server)) {
         // State left by earlier sessions may be the cause, as with temp_buffers.
-        must_be_unused = !must_be_unused && link.lease_count > 1;
-        drop_connection(session, link);
+        must_be_unused = !must_be_unused && server.lease_count > 1;
+        drop_connection(session, server);
         return must_be_unused ||
                is_served_without_setting(session.client, session.record, session.work());
     }
@@ -340,61 +341,61 @@ bool handle_unusable_connection(session_state& session, request_route& route, se
         return false;
     }
     if (outcome == loss::rolled_back) {
-        drop_at_checkout(session, link);
+        drop_at_checkout(session, server);
         return true;  // the caller restarts the transaction elsewhere, or fails it
     }
-    drop_connection(session, link);
+    drop_connection(session, server);
     return reroute(session, route, failed);
 }
 
 /// Closes a connection that did not take the session's LISTEN channels.
-bool handle_failed_reclaim(session_state& session, request_route& route, server_link& link,
+bool handle_failed_reclaim(session_state& session, request_route& route, server_connection& server,
                            bool& must_be_unused)
 {
     const auto error = session.work().internal.take_error();
-    const bool is_refused = error && !link.is_broken() && !has_unmovable_state(session);
-    link.residue.add(residue::broken);
+    const bool is_refused = error && !server.is_broken() && !has_unmovable_state(session);
+    server.residue.add(residue::broken);
     if (session.client.is_over()) return false;
     if (!is_refused)
-        return handle_unusable_connection(session, route, link, connection_readiness::lost,
+        return handle_unusable_connection(session, route, server, connection_readiness::lost,
                                           must_be_unused);
-    drop_connection(session, link);
+    drop_connection(session, server);
     report_server_error(session.client, *error);
     return false;
 }
 
 /// Replays the session's state, and a transaction that has run only settings, on a new connection.
-task<bool> repeat_transaction(session_state& session, server_link& link)
+task<bool> repeat_transaction(session_state& session, server_connection& server)
 {
-    if (!co_await replay_session_state(session, link)) co_return false;
-    if (session.transaction.status() != 'E') co_return co_await replay_transaction(session, link);
+    if (!co_await replay_session_state(session, server)) co_return false;
+    if (session.transaction.status() != 'E') co_return co_await replay_transaction(session, server);
     co_return co_await begin_failed_transaction(
-        session, link, "this transaction has failed on another connection");
+        session, server, "this transaction has failed on another connection");
 }
 
 /// Replaces a connection on which other sessions have defined custom settings. If the session has
 /// state there, it keeps the connection and adopts those names. Returns the connection to use, or
 /// null if the checkout must find one.
-task<server_link*> avoid_foreign_settings(session_state& session, server_link& link)
+task<server_connection*> avoid_foreign_settings(session_state& session, server_connection& server)
 {
     auto& checkout = session.checkout;
-    const int node = link.node();
+    const int node = server.node();
     // A standby holds no state of a transaction except the portals that were opened there.
     const bool is_replaceable = node != checkout.main_node()
-                                    ? link.status == 'I' || !needs_portal_on(session.work(), node)
-                                    : link.status == 'I' && session.transaction.status() == 'I' &&
-                                          !must_keep_connection(session, link);
+                                    ? server.status == 'I' || !needs_portal_on(session.work(), node)
+                                    : server.status == 'I' && session.transaction.status() == 'I' &&
+                                          !must_keep_connection(session, server);
     if (is_replaceable) {
         checkout.log_foreign_settings();
-        drop_connection(session, link);
+        drop_connection(session, server);
         co_return nullptr;
     }
-    if (!has_run_only_settings(session, link)) {
-        session.record.custom_names.add_all(link.custom_names);
-        co_return &link;
+    if (!has_run_only_settings(session, server)) {
+        session.record.custom_names.add_all(server.custom_names);
+        co_return &server;
     }
     checkout.log_foreign_settings();
-    drop_at_checkout(session, link);
+    drop_at_checkout(session, server);
     session.transaction.change_connection();
     const auto outcome = co_await checkout.obtain(node, false, false);
     auto* const other = checkout.connection_to(node);
@@ -406,56 +407,56 @@ task<server_link*> avoid_foreign_settings(session_state& session, server_link& l
 
 }  // namespace
 
-server_link* check_out_at_once(session_state& session, const request_framing& framing,
-                               const request_route& route)
+server_connection* check_out_at_once(session_state& session, const request_framing& framing,
+                                     const request_route& route)
 {
     auto& checkout = session.checkout;
     if (checkout.shares_connections() && !checkout.has_pool_slot_for(route.node))
         (void)checkout.take_idle(checkout.budget_of(route.node));
-    auto* link = route.node >= 0 ? checkout.connection_to(route.node) : nullptr;
-    if (!link) return nullptr;
-    link = ready_connection(session, route.node, may_reset_inline(session, framing, *link));
-    if (!link || must_check_result_type(session, framing, *link)) return nullptr;
-    return is_route_outdated(session, route, *link) ? nullptr : link;
+    auto* server = route.node >= 0 ? checkout.connection_to(route.node) : nullptr;
+    if (!server) return nullptr;
+    server = ready_connection(session, route.node, may_reset_inline(session, framing, *server));
+    if (!server || must_check_result_type(session, framing, *server)) return nullptr;
+    return is_route_outdated(session, route, *server) ? nullptr : server;
 }
 
-server_link* check_out_after_queue(session_state& session, const request_framing& framing,
-                                   const request_route& route)
+server_connection* check_out_after_queue(session_state& session, const request_framing& framing,
+                                         const request_route& route)
 {
     session.work().request.plain_read = nullptr;  // node states may have changed during the wait
     if (session.client.is_over() || session.client.wants_cancel) return nullptr;
     return check_out_at_once(session, framing, route);
 }
 
-task<server_link*> check_out(session_state& session, const request_framing& framing,
-                             request_route& route)
+task<server_connection*> check_out(session_state& session, const request_framing& framing,
+                                   request_route& route)
 {
     auto& client = session.client;
     session.work().request.sends_deferred_begin = false;  // replayed state must follow the BEGIN
     for (bool has_lost_connection = false;;) {
-        auto* const link = co_await check_out_connection(session, route, &framing);
-        if (!link || client.is_over()) co_return nullptr;
+        auto* const server = co_await check_out_connection(session, route, &framing);
+        if (!server || client.is_over()) co_return nullptr;
         // A cancel request that arrived during the wait would reach the server before the
         // statement, so cancel the statement here.
         if (client.wants_cancel && session.transaction.status() == 'I') {
             client.refuse({});
             co_return nullptr;
         }
-        if (!must_check_result_type(session, framing, *link)) co_return link;
-        if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
-        if (link->is_broken()) {
+        if (!must_check_result_type(session, framing, *server)) co_return server;
+        if (!co_await replay_and_describe(session, *server) || client.is_over()) co_return nullptr;
+        if (server->is_broken()) {
             // Do not retry after a second loss, which the statement itself may have caused.
             if (std::exchange(has_lost_connection, true) || has_unmovable_state(session) ||
                 session.work().portals.has_named()) {
-                report_lost_connection(session, *link);
+                report_lost_connection(session, *server);
                 co_return nullptr;
             }
-            drop_at_checkout(session, *link);
+            drop_at_checkout(session, *server);
             // Give the health check time to detect the failure.
             (void)co_await is_gone(client, session.checkout, route.node);
             continue;
         }
-        if (!is_route_outdated(session, route, *link)) co_return link;
+        if (!is_route_outdated(session, route, *server)) co_return server;
         route.node = -1;
     }
 }
@@ -477,8 +478,8 @@ bool has_taken_pool_slot(client& client, checkout::pool_slot_outcome outcome)
     return false;
 }
 
-task<server_link*> prepare_connection(session_state& session, request_route& route,
-                                      const request_framing* request)
+task<server_connection*> prepare_connection(session_state& session, request_route& route,
+                                            const request_framing* request)
 {
     auto& checkout = session.checkout;
     auto& client = session.client;
@@ -488,8 +489,8 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
         co_return nullptr;
     // The connection that came with the pool slot is usually ready.
     const bool has_node = route.node >= 0 && !client.is_over();
-    if (auto* const link = has_node ? ready_connection(session, route.node) : nullptr)
-        co_return link;
+    if (auto* const server = has_node ? ready_connection(session, route.node) : nullptr)
+        co_return server;
     expect_computed_names(session);
     const bool only_defines = only_defines_custom_settings(session);
     connection_search search{.until = session.now() + client.settings->failover_hold_timeout,
@@ -501,22 +502,22 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
             if (!has_taken_pool_slot(client, co_await take_slot(session, route))) co_return nullptr;
             continue;
         }
-        auto* link = checkout.connection_to(route.node);
+        auto* server = checkout.connection_to(route.node);
         const bool has_transaction =
             session.transaction.status() != 'I' && route.node == checkout.main_node();
-        if (!link && has_transaction) {
+        if (!server && has_transaction) {
             if (!co_await handle_lost_primary(session, route, search)) co_return nullptr;
             continue;
         }
         // A transaction of a session with LISTEN is pinned, so it cannot later leave a connection
         // that has other sessions' custom settings.
         const bool is_final = session.channels.must_reclaim(route.node);
-        if (!link) {
+        if (!server) {
             const auto outcome = co_await obtain_connection(
                 client, checkout, route.node, search.must_be_unused,
                 !is_final && (only_defines ||
                               cannot_see_custom_settings(session.transaction, session.work())));
-            link = checkout.connection_to(route.node);
+            server = checkout.connection_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty())
                     search.last_error = outcome.error;
@@ -528,72 +529,72 @@ task<server_link*> prepare_connection(session_state& session, request_route& rou
                 continue;
             }
             leave_former_pool(session);
-            co_await rule_out_implicit_state(session, *link);
+            co_await rule_out_implicit_state(session, *server);
             if (client.is_over()) co_return nullptr;
         }
-        if (exposes_foreign_settings(session, *link, only_defines) ||
+        if (exposes_foreign_settings(session, *server, only_defines) ||
             (is_final && !client.settings->allow_empty_custom_settings &&
-             !link->custom_names.is_subset_of(session.record.custom_names))) {
-            link = co_await avoid_foreign_settings(session, *link);
-            if (!link) continue;
+             !server->custom_names.is_subset_of(session.record.custom_names))) {
+            server = co_await avoid_foreign_settings(session, *server);
+            if (!server) continue;
         }
         if (request && !has_transaction && !client.is_over() &&
-            may_reset_inline(session, *request, *link) &&
+            may_reset_inline(session, *request, *server) &&
             ready_connection(session, route.node, true) &&
-            !must_check_result_type(session, *request, *link))
-            co_return link;
+            !must_check_result_type(session, *request, *server))
+            co_return server;
         const bool is_unstarted = is_unstarted_transaction(session);
-        const auto state = co_await replay_state(session, *link);
+        const auto state = co_await replay_state(session, *server);
         if (state == connection_readiness::lost && has_transaction &&
             !has_unmovable_state(session)) {
             search.is_unstarted_transaction = is_unstarted;
-            drop_at_checkout(session, *link);
+            drop_at_checkout(session, *server);
             continue;
         }
-        if (link->residue.has(residue::late_cancel) && is_exchangeable(session, *link) &&
+        if (server->residue.has(residue::late_cancel) && is_exchangeable(session, *server) &&
             !client.is_over()) {
-            drop_connection(session, *link);
+            drop_connection(session, *server);
             continue;
         }
         if (state == connection_readiness::ready && session.channels.must_reclaim(route.node)) {
-            if (co_await session.channels.reclaim(*link)) continue;
-            if (!handle_failed_reclaim(session, route, *link, search.must_be_unused))
+            if (co_await session.channels.reclaim(*server)) continue;
+            if (!handle_failed_reclaim(session, route, *server, search.must_be_unused))
                 co_return nullptr;
             continue;
         }
         if (state == connection_readiness::ready) {
-            const bool is_served = co_await replay_statements(session, *link);
+            const bool is_served = co_await replay_statements(session, *server);
             if (client.is_over() || !is_served) co_return nullptr;
-            if (!link->is_broken()) co_return link;
+            if (!server->is_broken()) co_return server;
         }
         if (client.is_over() ||
-            !handle_unusable_connection(session, route, *link, state, search.must_be_unused))
+            !handle_unusable_connection(session, route, *server, state, search.must_be_unused))
             co_return nullptr;
     }
     co_return nullptr;
 }
 
-task<server_link*> check_out_connection(session_state& session, request_route& route,
-                                        const request_framing* request)
+task<server_connection*> check_out_connection(session_state& session, request_route& route,
+                                              const request_framing* request)
 {
     for (;;) {
-        auto* link = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
-        if (!link) link = co_await prepare_connection(session, route, request);
-        if (!link || session.client.is_over() || !is_route_outdated(session, route, *link))
-            co_return link;
+        auto* server = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
+        if (!server) server = co_await prepare_connection(session, route, request);
+        if (!server || session.client.is_over() || !is_route_outdated(session, route, *server))
+            co_return server;
         route.node = -1;
     }
 }
 
-task<server_link*> move_to_next_primary(session_state& session)
+task<server_connection*> move_to_next_primary(session_state& session)
 {
     auto& transaction = session.transaction;
     transaction.begin_move();
     session.record.tracker.suspend_transaction();
     auto route = resolve(session, {routing::target::primary, routing::reason::statement_kind});
-    auto* const link = co_await check_out_connection(session, route);
+    auto* const server = co_await check_out_connection(session, route);
     session.record.tracker.resume_transaction();
-    if (!link || session.client.is_over()) {
+    if (!server || session.client.is_over()) {
         lose_transaction(session);
         co_return nullptr;
     }
@@ -607,8 +608,8 @@ task<server_link*> move_to_next_primary(session_state& session)
         co_return nullptr;
     }
     reads.before_read(session.cluster().view->loss_count);
-    transaction.finish_move(link->node());
-    co_return link;
+    transaction.finish_move(server->node());
+    co_return server;
 }
 
 task<bool> move_transaction(session_state& session)

@@ -18,15 +18,15 @@ inline bool must_hold(const transaction& transaction, const checkout& checkout)
 runtime::task<request_outcome> hold_request(session_state& session, request_framing& framing);
 
 /// Returns a connection that needs no wait, as for almost every request, or null.
-server_link* check_out_at_once(session_state& session, const request_framing& framing,
-                               const request_route& route);
+server_connection* check_out_at_once(session_state& session, const request_framing& framing,
+                                     const request_route& route);
 /// Returns the ready connection that usually comes with an awaited pool slot, or null.
-server_link* check_out_after_queue(session_state& session, const request_framing& framing,
-                                   const request_route& route);
+server_connection* check_out_after_queue(session_state& session, const request_framing& framing,
+                                         const request_route& route);
 /// Waits for a pool slot and a server, and replays the session's state. May change `route`.
 /// Returns null if the client is gone or has received an error.
-runtime::task<server_link*> check_out(session_state& session, const request_framing& framing,
-                                      request_route& route);
+runtime::task<server_connection*> check_out(session_state& session, const request_framing& framing,
+                                            request_route& route);
 
 // Finds a server connection for a request, waiting and rerouting as necessary.
 
@@ -36,17 +36,17 @@ bool has_taken_pool_slot(client& client, checkout::pool_slot_outcome outcome);
 /// Prepares a connection for `route`, and falls back from an unavailable standby to the primary.
 /// Returns null if the client has received an error or is gone. If `request` is given, the
 /// connection may still need a reset that can be sent with it.
-runtime::task<server_link*> prepare_connection(session_state& session, request_route& route,
-                                               const request_framing* request = nullptr);
+runtime::task<server_connection*> prepare_connection(session_state& session, request_route& route,
+                                                     const request_framing* request = nullptr);
 /// Prepares a connection for `route`, and starts over if the primary changes meanwhile. Returns
 /// null if the client has received an error or is gone.
-runtime::task<server_link*> check_out_connection(session_state& session, request_route& route,
-                                                 const request_framing* request = nullptr);
+runtime::task<server_connection*> check_out_connection(session_state& session, request_route& route,
+                                                       const request_framing* request = nullptr);
 
 /// Checks out the next primary for a transaction of which no server has run anything, as a retry of
 /// BEGIN would. Returns null if the client is gone or has received an error, which fails the
 /// transaction.
-runtime::task<server_link*> move_to_next_primary(session_state& session);
+runtime::task<server_connection*> move_to_next_primary(session_state& session);
 
 /// Restarts on the primary a read-only transaction that has lost its server, for the analyzed
 /// request. Returns false if the client is gone or has received an error, which fails the
@@ -91,12 +91,12 @@ runtime::task<bool> catch_up(client& client, int to, int from);
 
 // Releases the server connections that a session no longer needs or should leave.
 
-/// Returns true if `link` can be replaced without the client noticing.
-bool is_exchangeable(const session_state& session, const server_link& link);
+/// Returns true if `server` can be replaced without the client noticing.
+bool is_exchangeable(const session_state& session, const server_connection& server);
 /// Returns true if the server is shutting down or being detached and holds no state of the session,
 /// so that it need not wait for this client. The connection to a primary that shuts down is kept,
 /// because no other server can replace it.
-bool must_close_connection(const session_state& session, const server_link& link);
+bool must_close_connection(const session_state& session, const server_connection& server);
 /// Returns true if the session should close a connection to a server that is shutting down or being
 /// detached.
 bool has_connection_to_close(const session_state& session);

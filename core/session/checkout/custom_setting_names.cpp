@@ -66,22 +66,22 @@ bool is_above_read_committed(routing::isolation level)
 }
 
 /// Returns true if the transaction may keep the snapshot of its first query.
-bool may_keep_snapshot(const session_record& record, const server_link& link)
+bool may_keep_snapshot(const session_record& record, const server_connection& server)
 {
     const auto level = record.tracker.traits().transaction_isolation;
-    return level == routing::isolation::unspecified ? !link.defaults_to_read_committed
+    return level == routing::isolation::unspecified ? !server.defaults_to_read_committed
                                                     : is_above_read_committed(level);
 }
 
 /// Returns true if set_config() would pin the transaction to a connection that has custom settings
 /// of other sessions. A computed call pins it, and so does any call that the catalog cannot prove
 /// to be the built-in function, or whose query takes the snapshot of the transaction.
-bool would_pin_to_foreign_settings(const session_state& session, const server_link& link)
+bool would_pin_to_foreign_settings(const session_state& session, const server_connection& server)
 {
     const auto& work = session.work();
     const bool has_begun = is_in_transaction(session.transaction, work);
     const bool lacks_catalog = has_begun && !session.client.catalog().is_relied_on();
-    bool keeps_snapshot = may_keep_snapshot(session.record, link);
+    bool keeps_snapshot = may_keep_snapshot(session.record, server);
     bool has_query = false;
     const auto add_snapshot = [&](const routing::query_facts_ptr& text) {
         if (!text) return;
@@ -110,23 +110,23 @@ bool would_pin_to_foreign_settings(const session_state& session, const server_li
         for (const auto& each : item.bound_statement()->bound_names) names.add(each, identity);
     }
     pins |= has_begun && keeps_snapshot && has_query;
-    return pins && !link.custom_names.is_subset_of(names);
+    return pins && !server.custom_names.is_subset_of(names);
 }
 
-void add_defined(session_state& session, server_link& link, std::string_view name)
+void add_defined(session_state& session, server_connection& server, std::string_view name)
 {
     session.record.custom_names.add(name, session.client.identity());
-    link.custom_names.add(name, session.client.identity());
+    server.custom_names.add(name, session.client.identity());
 }
 
-task<> confirm_names_on(session_state& session, server_link& link)
+task<> confirm_names_on(session_state& session, server_connection& server)
 {
-    const auto candidates = std::exchange(link.unconfirmed_names, {});
-    if (candidates.is_subset_of(link.custom_names) &&
+    const auto candidates = std::exchange(server.unconfirmed_names, {});
+    if (candidates.is_subset_of(server.custom_names) &&
         candidates.is_subset_of(session.record.custom_names))
         co_return;
     session.record.custom_names.add_unknown(candidates);
-    link.custom_names.add_unknown(candidates);
+    server.custom_names.add_unknown(candidates);
     const auto names = candidates.known();
     if (names.empty()) co_return;
 
@@ -136,11 +136,11 @@ task<> confirm_names_on(session_state& session, server_link& link)
         sql.append("pg_catalog.current_setting('").append(name).append("', true) IS NOT NULL");
     }
     sql += ')';
-    const auto result = co_await run_internal(session, link, sql);
+    const auto result = co_await run_internal(session, server, sql);
     const auto answer = result.value();  // t or f for each name
-    if (!result || answer.size() != names.size()) co_return add_defined(session, link, {});
+    if (!result || answer.size() != names.size()) co_return add_defined(session, server, {});
     for (std::size_t i = 0; i < names.size(); ++i) {
-        if (answer[i] == 't') add_defined(session, link, names[i]);
+        if (answer[i] == 't') add_defined(session, server, names[i]);
     }
 }
 
@@ -149,11 +149,11 @@ task<> confirm_names_on(session_state& session, server_link& link)
 runtime::task<> bind_roles(session_state& session)
 {
     auto& settings = session.record.settings;
-    auto* const link = session.checkout.main_connection();
+    auto* const server = session.checkout.main_connection();
     // Unknown code may have set another role than the recorded one.
-    if (!link || session.checkout.is_exclusive || !settings.has_role_by_name() ||
-        !settings.is_certain() || link->settings_version != settings.version() ||
-        !link->is_at_rest() || link->residue.has(residue::unknown_state))
+    if (!server || session.checkout.is_exclusive || !settings.has_role_by_name() ||
+        !settings.is_certain() || server->settings_version != settings.version() ||
+        !server->is_at_rest() || server->residue.has(residue::unknown_state))
         co_return;
     constexpr std::string_view sql =
         "SELECT pg_catalog.concat("
@@ -162,13 +162,13 @@ runtime::task<> bind_roles(session_state& session)
         " THEN pg_catalog.to_regrole(pg_catalog.quote_ident(current_user))::pg_catalog.oid END)"
         // The replay needs set_config(), which an administrator may have revoked.
         " WHERE pg_catalog.has_function_privilege('public', 2078::pg_catalog.oid, 'EXECUTE')";
-    const auto result = co_await run_internal(session, *link, sql);
+    const auto result = co_await run_internal(session, *server, sql);
     if (!result) co_return;
     const auto oids = result.value();
     const auto blank = oids.find(' ');
     settings.bind_role("session_authorization", oids.substr(0, blank));
     settings.bind_role("role", oids.substr(blank + 1));
-    link->settings = settings.link_settings();
+    server->settings = settings.link_settings();
 }
 
 }  // namespace
@@ -197,14 +197,14 @@ bool cannot_see_custom_settings(const transaction& transaction, const session_wo
     });
 }
 
-bool has_run_only_settings(const session_state& session, const server_link& link)
+bool has_run_only_settings(const session_state& session, const server_connection& server)
 {
     const auto& record = session.record;
-    return session.transaction.status() != 'I' && session.is_main(link) &&
-           link.node() == session.cluster().view->primary && !must_keep_connection(session, link) &&
-           record.settings.is_certain() && !session.writes.may_exist() &&
-           !uses_earlier_portal(session.work()) && !record.settings.has_savepoint() &&
-           !record.tracker.modes().has_snapshot;
+    return session.transaction.status() != 'I' && session.is_main(server) &&
+           server.node() == session.cluster().view->primary &&
+           !must_keep_connection(session, server) && record.settings.is_certain() &&
+           !session.writes.may_exist() && !uses_earlier_portal(session.work()) &&
+           !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
 
 bool needs_portal_on(const session_work& work, int node)
@@ -228,69 +228,72 @@ bool only_defines_custom_settings(session_state& session)
            !known->code_may_read_setting;
 }
 
-bool exposes_foreign_settings(const session_state& session, const server_link& link,
+bool exposes_foreign_settings(const session_state& session, const server_connection& server,
                               bool only_defines)
 {
-    if (session.checkout.is_exclusive || link.ledger.awaits_sync() ||
+    if (session.checkout.is_exclusive || server.ledger.awaits_sync() ||
         session.client.settings->allow_empty_custom_settings ||
-        link.custom_names.is_subset_of(session.record.custom_names)) {
+        server.custom_names.is_subset_of(session.record.custom_names)) {
         return false;
     }
     // A request in a failed transaction may end it and continue, or pin the session to its
     // connection.
-    if (session.transaction.status() == 'E' && !has_run_only_settings(session, link)) return false;
+    if (session.transaction.status() == 'E' && !has_run_only_settings(session, server))
+        return false;
     return !(only_defines || cannot_see_custom_settings(session.transaction, session.work())) ||
-           would_pin_to_foreign_settings(session, link);
+           would_pin_to_foreign_settings(session, server);
 }
 
-task<> define_custom_settings(session_state& session, server_link& link)
+task<> define_custom_settings(session_state& session, server_connection& server)
 {
-    const auto sql = link.custom_names.statement_for(session.record.custom_names);
-    if (sql.empty() || link.status != 'I') co_return;
-    (void)co_await run_internal(session, link, sql);
-    link.custom_names.add_known(session.record.custom_names);
+    const auto sql = server.custom_names.statement_for(session.record.custom_names);
+    if (sql.empty() || server.status != 'I') co_return;
+    (void)co_await run_internal(session, server, sql);
+    server.custom_names.add_known(session.record.custom_names);
 }
 
-task<custom_settings::known_ptr> query_custom_settings(session_state& session, server_link& link)
+task<custom_settings::known_ptr> query_custom_settings(session_state& session,
+                                                       server_connection& server)
 {
     auto& settings = session.client.catalog().settings;
     const auto began = clock::now();
     if (auto known = settings.find(began)) co_return known;
-    const auto result = co_await run_internal(session, link, routing::queries::setting_sources,
+    const auto result = co_await run_internal(session, server, routing::queries::setting_sources,
                                               query_purpose::catalog_lookup);
     co_return result ? settings.add_scan_result(result.rows, began) : nullptr;
 }
 
-bool may_have_unlisted_settings(const custom_settings::known& names, const server_link& link)
+bool may_have_unlisted_settings(const custom_settings::known& names,
+                                const server_connection& server)
 {
-    return (names.are_too_many && !routing::is_unlikely(link.residue.uncertainty())) ||
+    return (names.are_too_many && !routing::is_unlikely(server.residue.uncertainty())) ||
            (names.has_computed_name &&
-            link.residue.uncertainty() >= routing::uncertainty::unseen_function);
+            server.residue.uncertainty() >= routing::uncertainty::unseen_function);
 }
 
 task<bool> confirm_names(session_state& session)
 {
     session.effects.confirm_names();
-    for (std::size_t i = 0; i < session.checkout.links.size(); ++i)
-        co_await confirm_names_on(session, *session.checkout.links[i]);
+    for (std::size_t i = 0; i < session.checkout.connections.size(); ++i)
+        co_await confirm_names_on(session, *session.checkout.connections[i]);
     co_await bind_roles(session);
     co_return true;
 }
 
-task<> discover_custom_settings(session_state& session, server_link& link)
+task<> discover_custom_settings(session_state& session, server_connection& server)
 {
-    if (!link.unconfirmed_names.is_empty()) co_await confirm_names_on(session, link);
-    const bool has_run_code = link.residue.remove(residue::names_by_code);
-    if (!link.residue.remove(residue::names_by_triggers) && !has_run_code) co_return;
-    const auto known = co_await query_custom_settings(session, link);
+    if (!server.unconfirmed_names.is_empty()) co_await confirm_names_on(session, server);
+    const bool has_run_code = server.residue.remove(residue::names_by_code);
+    if (!server.residue.remove(residue::names_by_triggers) && !has_run_code) co_return;
+    const auto known = co_await query_custom_settings(session, server);
     const std::string query = known ? known->names_sql : "";
-    if (!known || known->are_too_many || may_have_unlisted_settings(*known, link))
-        add_defined(session, link, {});
+    if (!known || known->are_too_many || may_have_unlisted_settings(*known, server))
+        add_defined(session, server, {});
     if (query.empty()) co_return;
-    const auto defined = (co_await run_state_query(session, link, query)).value_or("");
+    const auto defined = (co_await run_state_query(session, server, query)).value_or("");
     for (std::string_view rest = defined; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
-        add_defined(session, link, name);
+        add_defined(session, server, name);
         rest.remove_prefix(std::min(name.size() + 1, rest.size()));
     }
 }

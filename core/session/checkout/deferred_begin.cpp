@@ -37,7 +37,7 @@ bool has_several_requests(std::span<const std::byte> input)
 }
 
 /// Sends what the server would have sent for a transaction control statement.
-void answer_transaction_control(session_state& session, server_link& primary,
+void answer_transaction_control(session_state& session, server_connection& primary,
                                 const request_framing& framing, const sole_statement& statement,
                                 std::string_view tag)
 {
@@ -103,7 +103,7 @@ void route_setting_to_standby(session_state& session, const request_framing& fra
 }
 
 /// Returns true if the BEGIN of a deferred transaction has already been sent to the primary.
-bool has_sent_begin(const server_link& primary)
+bool has_sent_begin(const server_connection& primary)
 {
     return primary.status != 'I' || !primary.ledger.is_idle();
 }
@@ -118,30 +118,31 @@ void begin_during_read(session_state& session)
         lacks_settings(session.record, session.checkout, *primary))
         return;
     primary->transaction_settings = 0;
-    send_internal_query(session.home(), *primary,
+    send_internal_query(session.worker(), *primary,
                         session.record.tracker.modes().begin_statement(false));
 }
 
-std::chrono::milliseconds interval_for(const session_record& record, const server_link* primary)
+std::chrono::milliseconds interval_for(const session_record& record,
+                                       const server_connection* primary)
 {
     const auto own = record.settings.keepalive().length();
     return primary ? std::min(own, primary->keepalive.length()) : own;
 }
 
-bool needs_keepalive(const session_home& home, const session_record& record,
-                     const server_link& link)
+bool needs_keepalive(const worker_context& worker, const session_record& record,
+                     const server_connection& server)
 {
-    return home.loop.now() - link.last_request_at >= interval_for(record, &link);
+    return worker.loop.now() - server.last_request_at >= interval_for(record, &server);
 }
 
 /// Returns null unless the primary has begun the transaction and can take a message.
-server_link* waiting_primary(session_state& session)
+server_connection* waiting_primary(session_state& session)
 {
     if (session.transaction.status() == 'I' || session.transaction.is_lost()) return nullptr;
-    auto* const link = session.checkout.main_connection();
-    return link && has_sent_begin(*link) && !link->residue.has(residue::lost) &&
-                   link->residue.accepts_messages()
-               ? link
+    auto* const server = session.checkout.main_connection();
+    return server && has_sent_begin(*server) && !server->residue.has(residue::lost) &&
+                   server->residue.accepts_messages()
+               ? server
                : nullptr;
 }
 
@@ -149,13 +150,14 @@ void stop_timeout(session_state& session)
 {
     auto* const primary = waiting_primary(session);
     if (!primary || std::exchange(session.work().is_timeout_suspended, true)) return;
-    internal_messages{session.home(), *primary}.flush().send();
+    internal_messages{session.worker(), *primary}.flush().send();
 }
 
 /// Stops the timeout for a deferred BEGIN, because it may be about to expire on an idle connection.
-void suspend_session_timeout(session_home& home, const session_record& record, server_link& primary)
+void suspend_session_timeout(worker_context& worker, const session_record& record,
+                             server_connection& primary)
 {
-    if (needs_keepalive(home, record, primary)) internal_messages{home, primary}.flush().send();
+    if (needs_keepalive(worker, record, primary)) internal_messages{worker, primary}.flush().send();
 }
 
 }  // namespace
@@ -185,15 +187,15 @@ bool is_deferrable_begin(const session_state& session, const request_framing& fr
     return statement && is_certain_to_succeed(*statement);
 }
 
-bool defer_begin(session_state& session, server_link& link, const request_framing& framing)
+bool defer_begin(session_state& session, server_connection& server, const request_framing& framing)
 {
     // The session may have changed during the checkout.
-    if (link.node() != session.cluster().view->primary || !is_deferrable_begin(session, framing))
+    if (server.node() != session.cluster().view->primary || !is_deferrable_begin(session, framing))
         return false;
     const auto statement = sole_statement_of(session.client.unread(), session.work(), framing);
     session.transaction.forget_ended_reads();
-    suspend_session_timeout(session.home(), session.record, link);
-    answer_transaction_control(session, link, framing, *statement, tag_of_begin(*statement));
+    suspend_session_timeout(session.worker(), session.record, server);
+    answer_transaction_control(session, server, framing, *statement, tag_of_begin(*statement));
     session.transaction.defer();
     return true;
 }
@@ -239,10 +241,10 @@ bool is_unstarted_transaction(const session_state& session)
     auto& transaction = session.transaction;
     return transaction.is_deferred() && !transaction.has_read_elsewhere() &&
            !session.record.settings.has_uncommitted() &&
-           std::ranges::none_of(session.checkout.links, [&transaction](const auto& link) {
-               return link->node() == transaction.node()
-                          ? has_sent_begin(*link)
-                          : link->residue.has(residue::read_transaction);
+           std::ranges::none_of(session.checkout.connections, [&transaction](const auto& server) {
+               return server->node() == transaction.node()
+                          ? has_sent_begin(*server)
+                          : server->residue.has(residue::read_transaction);
            });
 }
 
@@ -261,13 +263,13 @@ bool has_deferral_expired(session_state& session)
 task<bool> begin_between_requests(session_state& session)
 {
     const int node = session.transaction.node();
-    auto* const link = session.checkout.main_connection();
-    bool can_begin = link != nullptr;
-    if (can_begin && lacks_settings(session.record, session.checkout, *link))
-        can_begin = co_await replay_settings(session, *link);
-    if (can_begin && co_await replay_transaction(session, *link)) co_return true;
-    if (link)
-        lose_idle_transaction(session, *link);
+    auto* const server = session.checkout.main_connection();
+    bool can_begin = server != nullptr;
+    if (can_begin && lacks_settings(session.record, session.checkout, *server))
+        can_begin = co_await replay_settings(session, *server);
+    if (can_begin && co_await replay_transaction(session, *server)) co_return true;
+    if (server)
+        lose_idle_transaction(session, *server);
     else
         lose_transaction(session, node);
     co_return true;
@@ -294,14 +296,14 @@ void restart_idle_timeout(session_state& session)
 {
     // A client that has left may have sent only a part of a message, which nothing must follow.
     if (session.transaction.is_in_request() || session.client.is_over()) return;
-    auto& home = session.home();
+    auto& worker = session.worker();
     auto* const primary = session.checkout.main_connection();
     const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);
-    if (!primary || (!was_suspended && !needs_keepalive(home, session.record, *primary))) return;
+    if (!primary || (!was_suspended && !needs_keepalive(worker, session.record, *primary))) return;
     const bool is_idle = session.transaction.status() == 'I' && primary->is_at_rest();
     if (!is_idle && !waiting_primary(session)) return;
-    primary->last_request_at = home.loop.now();
-    internal_messages{home, *primary}.sync().send();
+    primary->last_request_at = worker.loop.now();
+    internal_messages{worker, *primary}.sync().send();
 }
 
 }  // namespace pgtorii::core

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/session_state.hpp"
 
@@ -19,8 +19,8 @@ inline bool may_defer_begin(const client& client, const transaction& transaction
 
 /// Returns true if the request is a BEGIN that needs no server for its answer.
 bool is_deferrable_begin(const session_state& session, const request_framing& framing);
-/// Returns true if the request is a BEGIN that has been answered without sending it to `link`.
-bool defer_begin(session_state& session, server_link& link, const request_framing& framing);
+/// Returns true if the request is a BEGIN that has been answered without sending it to `server`.
+bool defer_begin(session_state& session, server_connection& server, const request_framing& framing);
 
 /// Returns true if the request ends the deferred transaction, and has been answered.
 bool end_deferred(session_state& session, const request_framing& framing);

@@ -143,20 +143,20 @@ task<bool> replace_lost_transaction(session_state& session, request_framing& fra
     if (answer_without_server(session, framing)) co_return false;
     const auto unreported = transaction.begin_replacement();
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
-    auto* const link = co_await check_out_connection(session, route);
+    auto* const server = co_await check_out_connection(session, route);
     bool is_replaced = false;
-    if (link && !client.is_over())
+    if (server && !client.is_over())
         is_replaced = co_await begin_failed_transaction(
-            session, *link, "the server that had this transaction was lost");
+            session, *server, "the server that had this transaction was lost");
     if (client.is_over()) co_return false;
     if (is_replaced) {
         session.record.tracker.ready('E');
-        transaction.end_replacement(link->node(), unreported);
+        transaction.end_replacement(server->node(), unreported);
         co_return true;
     }
     transaction.end_replacement({}, {});
-    if (link) {
-        drop_connection(session, *link);
+    if (server) {
+        drop_connection(session, *server);
         client.send_error(rolled_back_error(route.node));
     }
     client.send_refusal();

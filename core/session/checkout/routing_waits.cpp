@@ -24,18 +24,18 @@ namespace {
 /// transaction could no longer move.
 task<> detect_lost_primary(session_state& session, const request_route& route)
 {
-    auto* const link = session.checkout.main_connection();
-    if (!link || link->node() != route.node || session.transaction.is_in_request() ||
+    auto* const server = session.checkout.main_connection();
+    if (!server || server->node() != route.node || session.transaction.is_in_request() ||
         !may_move_transaction(session))
         co_return;
-    internal_messages{session.home(), *link}.sync().send();
-    (void)co_await finish_internal(session, *link);
-    if (!link->is_broken()) co_return;
+    internal_messages{session.worker(), *server}.sync().send();
+    (void)co_await finish_internal(session, *server);
+    if (!server->is_broken()) co_return;
     // Any error other than a shutdown, such as a timeout, must fail the transaction.
     const auto* const server_error = session.work().internal.last_error();
     if (server_error && !server_error->sqlstate.starts_with("57P0"))
         session.work().reads.forbid_replay();
-    drop_at_checkout(session, *link);
+    drop_at_checkout(session, *server);
 }
 
 /// Returns true if a state check has aborted the transaction, for example by statement_timeout.

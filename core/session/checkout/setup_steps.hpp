@@ -16,19 +16,20 @@ namespace pgtorii::core {
 
 /// Returns the connection to `node` if the request can be sent at once, as almost every one can, or
 /// null. `resets_inline` is the result of may_reset_inline().
-server_link* ready_connection(session_state& session, int node, bool resets_inline = false);
+server_connection* ready_connection(session_state& session, int node, bool resets_inline = false);
 
-/// Returns true if the analyzed request may follow others on `link` without awaiting their replies.
-bool is_ready_for_pipelining(session_state& session, server_link& link);
+/// Returns true if the analyzed request may follow others on `server` without awaiting their
+/// replies.
+bool is_ready_for_pipelining(session_state& session, server_connection& server);
 
 /// Runs the steps that must precede BEGIN on an idle connection. Returns false if one fails.
-runtime::task<bool> replay_session_state(session_state& session, server_link& link);
+runtime::task<bool> replay_session_state(session_state& session, server_connection& server);
 
 /// `not_shareable`: the server works, but it cannot join the session's transaction.
 enum class connection_readiness : std::uint8_t { ready, not_shareable, lost };
 
-/// Waits for outstanding replies on `link`, and then runs the steps that are due.
-runtime::task<connection_readiness> replay_state(session_state& session, server_link& link);
+/// Waits for outstanding replies on `server`, and then runs the steps that are due.
+runtime::task<connection_readiness> replay_state(session_state& session, server_connection& server);
 
 /// A query that completes the session's record of its state. It runs before the next request once
 /// no transaction is open, which an error would abort.
@@ -50,14 +51,14 @@ inline constexpr std::array follow_ups{
 // Replays a session's settings on a server connection.
 
 /// Returns true if the server's application_name differs from the client's.
-inline bool lacks_application_name(const client& client, const server_link& link)
+inline bool lacks_application_name(const client& client, const server_connection& server)
 {
-    return link.status != 'E' && link.application_name != client.application_name();
+    return server.status != 'E' && server.application_name != client.application_name();
 }
 /// Returns the statement that sets the client's application_name.
 std::string application_name_sql(const client& client);
 /// Replays the session's settings. Must complete before any message of the client is sent.
-runtime::task<bool> replay_settings(session_state& session, server_link& link);
+runtime::task<bool> replay_settings(session_state& session, server_connection& server);
 
 // Discards a connection's cached plans after a new object has hidden one of the same name. Such a
 // plan would use other objects than pgtorii's analysis assumes, and than a new session would.
@@ -68,10 +69,10 @@ runtime::task<bool> replay_settings(session_state& session, server_link& link);
 /// Returns true if the connection lacks nothing of the session's settings but a reset, and that may
 /// be sent with this request.
 bool may_reset_inline(session_state& session, const request_framing& framing,
-                      const server_link& link);
+                      const server_connection& server);
 
 /// Queues the reset. It has no Sync, so after an error the server skips the request, and the
 /// connection counts as lost. Nothing but the request may follow until the replies have come.
-void queue_reset(session_state& session, server_link& link);
+void queue_reset(session_state& session, server_connection& server);
 
 }  // namespace pgtorii::core

@@ -41,8 +41,8 @@ void send_notifications(client& client, const std::vector<notification_ptr>& bat
     for (const auto& each : batch) {
         note_notified_write(client, *each);
         const auto sender = each->sender == client.pid ? each->sender ^ 1U : each->sender;
-        client.home.replies.notification_response(sender, each->channel, each->payload);
-        if (client.home.replies.size() >= delivery_bytes) client.send_replies();
+        client.worker.replies.notification_response(sender, each->channel, each->payload);
+        if (client.worker.replies.size() >= delivery_bytes) client.send_replies();
     }
     client.send_replies();
 }
@@ -76,10 +76,11 @@ task<wait_result> wait_for_subscription(client& client, const subscription& awai
         {.limit = listening_wait_limit});
 }
 
-/// Returns the channels of `link`, or none if they cannot be shared.
-task<std::vector<std::string>> read_shareable_channels(session_state& session, server_link& link)
+/// Returns the channels of `server`, or none if they cannot be shared.
+task<std::vector<std::string>> read_shareable_channels(session_state& session,
+                                                       server_connection& server)
 {
-    const auto result = co_await run_internal(session, link, shareable_channels_sql);
+    const auto result = co_await run_internal(session, server, shareable_channels_sql);
     std::vector<std::string> channels;
     channels.reserve(result.rows.size());
     for (const auto& row : result.rows) channels.emplace_back(first_column(row).value_or(""));
@@ -107,42 +108,42 @@ bool shared_channels::take_notification(std::string_view body)
 }
 
 /// Runs `sql` and sends a marker, a NOTIFY that fixes the point of the handover, in one
-/// transaction. Returns false unless the marker has come back on `link`; otherwise it also waits
+/// transaction. Returns false unless the marker has come back on `server`; otherwise it also waits
 /// for the marker on the listening connection.
-task<bool> shared_channels::send_marker(server_link& link, std::string sql)
+task<bool> shared_channels::send_marker(server_connection& server, std::string sql)
 {
     state_->transfer = std::make_unique<channel_transfer>(state_->subscribed->expect_marker());
     sql += state_->transfer->marker_statements();
-    if (!co_await run_internal(session_, link, sql) || !state_->transfer->has_marker())
+    if (!co_await run_internal(session_, server, sql) || !state_->transfer->has_marker())
         co_return false;
     co_await wait_for_subscription(session_.client, *state_->subscribed,
                                    subscription::status::active);
     co_return true;
 }
 
-/// Moves LISTEN to the shared connection. The client gets the notifications of `link` up to a
+/// Moves LISTEN to the shared connection. The client gets the notifications of `server` up to a
 /// marker NOTIFY, and the subscription's after it.
-task<bool> shared_channels::switch_to_subscription(server_link& link)
+task<bool> shared_channels::switch_to_subscription(server_connection& server)
 {
     auto& client = session_.client;
-    const bool is_marked = co_await send_marker(link, {});
+    const bool is_marked = co_await send_marker(server, {});
     const bool is_shared = is_marked && state_->subscribed->take_to_marker();
     const auto sql = is_shared ? "UNLISTEN *" : channel_statement("UNLISTEN", marker_channel());
-    const auto is_clean = co_await run_internal(session_, link, sql);
+    const auto is_clean = co_await run_internal(session_, server, sql);
     const auto received = std::move(state_->transfer);
     send_notifications(client, received->before_marker());
     if (!is_shared) send_notifications(client, received->after_marker());
     if (received->has_gap() || (!is_shared && !is_clean))
         terminate_listener(client, received->has_gap());
-    if (!is_clean) drop_connection(session_, link);
+    if (!is_clean) drop_connection(session_, server);
     co_return is_shared;
 }
 
-task<bool> shared_channels::share(server_link& link)
+task<bool> shared_channels::share(server_connection& server)
 {
     auto& client = session_.client;
     auto* const hub = session_.cluster().notifications;
-    if (!hub || link.residue.has(residue::login_trigger)) co_return false;
+    if (!hub || server.residue.has(residue::login_trigger)) co_return false;
     if (!state_) state_ = std::make_unique<state>(client.events);
     if (state_->is_shared) {
         // A supposed plain read has run LISTEN. Notifications from two connections could not be
@@ -153,24 +154,24 @@ task<bool> shared_channels::share(server_link& link)
     state_->is_check_pending = state_->delay.is_armed();
     if (state_->is_check_pending) co_return false;
     state_->is_pin_brief = true;
-    auto channels = co_await read_shareable_channels(session_, link);
+    auto channels = co_await read_shareable_channels(session_, server);
     const bool is_shareable = !channels.empty();
     if (is_shareable) {
         const auto created = std::make_shared<subscription>(
-            client.pool, std::move(channels), [home = &client.home, id = client.id] {
-                home->loop.post([home, id] { home->wake(id, event_notification); });
+            client.pool, std::move(channels), [worker = &client.worker, id = client.id] {
+                worker->loop.post([worker, id] { worker->wake(id, event_notification); });
             });
-        hub->subscribe(created, link.node());
+        hub->subscribe(created, server.node());
         replace_subscription(created);
         co_await wait_for_subscription(client, *created, subscription::status::pending);
         if (created->state() == subscription::status::active)
-            state_->is_shared = co_await switch_to_subscription(link);
+            state_->is_shared = co_await switch_to_subscription(server);
     }
     state_->is_pin_brief = false;
     if (state_->is_shared) co_return true;
     replace_subscription(nullptr);
     state_->is_check_pending = is_shareable;
-    client.home.loop.arm(state_->delay, sharing_retry_time);
+    client.worker.loop.arm(state_->delay, sharing_retry_time);
     co_return false;
 }
 
@@ -196,9 +197,9 @@ bool shared_channels::is_needed_on(int node) const
     });
 }
 
-/// The client gets the subscription's notifications up to a marker NOTIFY, and those of `link`
+/// The client gets the subscription's notifications up to a marker NOTIFY, and those of `server`
 /// after it.
-task<bool> shared_channels::reclaim(server_link& link)
+task<bool> shared_channels::reclaim(server_connection& server)
 {
     auto& client = session_.client;
     auto& pins = session_.pinning;
@@ -209,13 +210,13 @@ task<bool> shared_channels::reclaim(server_link& link)
     const bool had_state = pins.has_state();
     pins.pin("LISTEN", pinning::listening);
     pins.request_check();
-    pins.note_state("LISTEN", link.node());
+    pins.note_state("LISTEN", server.node());
 
     std::string sql;
     for (const auto& each : subscribed.channels) sql += channel_statement("LISTEN", each);
-    bool is_moved = co_await send_marker(link, std::move(sql));
+    bool is_moved = co_await send_marker(server, std::move(sql));
     const auto last = channel_statement("UNLISTEN", marker_channel());
-    if (is_moved && !co_await run_internal(session_, link, last)) is_moved = false;
+    if (is_moved && !co_await run_internal(session_, server, last)) is_moved = false;
     const auto received = std::move(state_->transfer);
     const auto queued =
         is_moved && !received->has_gap() ? subscribed.take_to_marker() : std::nullopt;
@@ -233,7 +234,7 @@ task<bool> shared_channels::reclaim(server_link& link)
     send_notifications(client, received->after_marker());
     state_->is_shared = false;
     state_->is_check_pending = state_->is_pin_brief = true;
-    client.home.loop.arm(state_->delay, reclaimed_time);
+    client.worker.loop.arm(state_->delay, reclaimed_time);
     if (!was_pinned) pins.clear_check_request();
     co_return true;
 }

@@ -41,7 +41,7 @@ std::vector<int> overflow_nodes(session_state& session, const request_route& rou
     for (const auto& node : session.cluster().view->nodes) {
         if (node.id != route.node && may_overflow_to(session, node.id)) nodes.push_back(node.id);
     }
-    std::ranges::shuffle(nodes, session.home().random);
+    std::ranges::shuffle(nodes, session.worker().random);
     return nodes;
 }
 
@@ -189,7 +189,7 @@ bool take_slot_for_signal(session_state& session, const request_framing& framing
 void release_signal_slot(session_state& session)
 {
     auto& checkout = session.checkout;
-    while (!checkout.links.empty()) drop_connection(session, *checkout.links.back());
+    while (!checkout.connections.empty()) drop_connection(session, *checkout.connections.back());
     session.pinning.unpin();
     checkout.release_pool_slots();
 }

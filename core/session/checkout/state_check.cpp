@@ -146,27 +146,27 @@ void insert_settings(std::string& value, std::string_view list)
 /// Returns the state query's result for exactly the recorded settings. They are applied on top of
 /// the defaults, in a transaction that is rolled back. Returns nullopt if that fails.
 task<std::optional<std::string>>
-learn_expected_settings(session_state& session, server_link& link,
+learn_expected_settings(session_state& session, server_connection& server,
                         const session_settings::link_settings_ptr& settings,
                         const std::string& query)
 {
-    const bool is_nested = link.status != 'I';
-    if (!co_await run_internal(session, link, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
+    const bool is_nested = server.status != 'I';
+    if (!co_await run_internal(session, server, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
         co_return std::nullopt;
     const auto* const reset = settings->empty()
                                   ? "RESET ROLE; RESET ALL"
                                   : "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL";
-    auto last = co_await run_internal(session, link, reset);
+    auto last = co_await run_internal(session, server, reset);
     for (const auto& each : *settings) {
         // A rollback does not undo SET seed, and pg_settings does not show it.
-        if (last && each.name != "seed") last = co_await run_internal(session, link, each.sql);
+        if (last && each.name != "seed") last = co_await run_internal(session, server, each.sql);
     }
     std::optional<std::string> expected;
-    if (last) last = co_await run_internal(session, link, query);
+    if (last) last = co_await run_internal(session, server, query);
     if (last) expected = parse_state_report(last.value()).settings;
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
-    if (link.is_broken() || !co_await run_internal(session, link, end)) co_return std::nullopt;
+    if (server.is_broken() || !co_await run_internal(session, server, end)) co_return std::nullopt;
     if (expected)
         session.cluster().expected_settings_cache.learn(
             expected_settings_key(session.client, query), *settings, *expected);
@@ -182,7 +182,8 @@ bool has_visible_defaults(const client& client)
            });
 }
 
-task<std::optional<std::string>> expected_settings(session_state& session, server_link& link,
+task<std::optional<std::string>> expected_settings(session_state& session,
+                                                   server_connection& server,
                                                    const std::string& query, std::string_view found)
 {
     auto settings = session.record.settings.link_settings();
@@ -197,14 +198,14 @@ task<std::optional<std::string>> expected_settings(session_state& session, serve
     if (const auto* const known = session.cluster().expected_settings_cache.find(
             expected_settings_key(session.client, query), *settings))
         co_return *known;
-    co_return co_await learn_expected_settings(session, link, settings, query);
+    co_return co_await learn_expected_settings(session, server, settings, query);
 }
 
-bool has_foreign_statements(const server_link& link, std::string_view statements)
+bool has_foreign_statements(const server_connection& server, std::string_view statements)
 {
     while (!statements.empty()) {
         const auto end = statements.find('\x01');
-        if (!link.statements.contains(std::string{statements.substr(0, end)})) return true;
+        if (!server.statements.contains(std::string{statements.substr(0, end)})) return true;
         statements.remove_prefix(end == std::string_view::npos ? statements.size() : end + 1);
     }
     return false;
@@ -248,16 +249,16 @@ std::string is_unchanged_sql(const prepared_statement& statement)
 }
 
 /// Forgets the statements created by PREPARE that dynamic SQL has deallocated or replaced on
-/// `link`. A replacement is then unrecorded state. Returns false if the query fails.
-runtime::task<bool> check_sql_statements(session_state& session, server_link& link)
+/// `server`. A replacement is then unrecorded state. Returns false if the query fails.
+runtime::task<bool> check_sql_statements(session_state& session, server_connection& server)
 {
     constexpr std::size_t checked_count_max = 100;  // PostgreSQL's limit on function arguments
     std::vector<std::string> names;
     std::string tests;
     session.record.prepared.for_each_named([&](const prepared_ptr& each) {
         if (!each->is_sql || !is_ascii_sql(each->name) || names.size() == checked_count_max) return;
-        const auto entry = link.statements.find(each->name);
-        if (entry == link.statements.end() || entry->second.id != each->id) return;
+        const auto entry = server.statements.find(each->name);
+        if (entry == server.statements.end() || entry->second.id != each->id) return;
         tests.append(names.empty() ? "" : ", ").append(is_unchanged_sql(*each));
         names.push_back(each->name);
     });
@@ -265,57 +266,58 @@ runtime::task<bool> check_sql_statements(session_state& session, server_link& li
     const auto sql =
         "WITH s AS (SELECT * FROM pg_catalog.pg_prepared_statement()) SELECT pg_catalog.concat(" +
         tests + ')';
-    const auto result = co_await run_internal(session, link, sql, query_purpose::state_check);
+    const auto result = co_await run_internal(session, server, sql, query_purpose::state_check);
     const auto answer = result.value();  // t or f for each name
     if (!result || answer.size() != names.size()) co_return false;
     for (std::size_t i = 0; i < names.size(); ++i) {
         if (answer[i] == 'f')
-            forget_statements(session.record, session.checkout, session.work(), link, names[i]);
+            forget_statements(session.record, session.checkout, session.work(), server, names[i]);
     }
     co_return true;
 }
 
 /// Checks a connection for all kinds of state, and clears residue::unknown_state if it can. The
 /// recorded settings must have been replayed there.
-task<check_result> check_all_state(session_state& session, server_link& link)
+task<check_result> check_all_state(session_state& session, server_connection& server)
 {
-    const auto custom = co_await query_custom_settings(session, link);
+    const auto custom = co_await query_custom_settings(session, server);
     if (!custom) co_return check_result::no_answer;
-    const bool is_standby = link.residue.has(residue::unknown_state)
-                                ? link.residue.has_unknown_standby_state()
-                                : !session.is_main(link);
+    const bool is_standby = server.residue.has(residue::unknown_state)
+                                ? server.residue.has_unknown_standby_state()
+                                : !session.is_main(server);
     // Assume no unlisted settings on a standby: code that is seen to call set_config() goes to the
     // primary.
-    const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
+    const bool may_hide_more = may_have_unlisted_settings(*custom, server) && !is_standby;
     const auto query = full_state_query(session.record, *custom);
-    const auto state = co_await run_state_query(session, link, query);
+    const auto state = co_await run_state_query(session, server, query);
     if (!state) co_return check_result::no_answer;
     const auto answer = parse_state_report(*state);
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.effects.confirm_temporary(has_tables);
-    const auto expected = co_await expected_settings(session, link, query, answer.settings);
-    link.listed_settings.note_checked(answer.settings == expected);
+    const auto expected = co_await expected_settings(session, server, query, answer.settings);
+    server.listed_settings.note_checked(answer.settings == expected);
     if (!expected || answer.settings.empty()) co_return check_result::no_answer;
-    if (!co_await check_sql_statements(session, link)) co_return check_result::no_answer;
-    if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
+    if (!co_await check_sql_statements(session, server)) co_return check_result::no_answer;
+    if (may_hide_more || has_tables || has_foreign_statements(server, answer.statements))
         co_return check_result::state;
     if (answer.settings != *expected) {
-        if (!is_standby || !link.residue.has(residue::unknown_state)) co_return check_result::state;
+        if (!is_standby || !server.residue.has(residue::unknown_state))
+            co_return check_result::state;
         for (const auto& each : settings_between(*expected, answer.settings))
             session.record.settings.adopt(each);
-        if (!session.record.settings.is_certain() || !co_await replay_settings(session, link))
+        if (!session.record.settings.is_certain() || !co_await replay_settings(session, server))
             co_return check_result::no_answer;
     }
-    link.residue.remove(residue::unknown_state);
+    server.residue.remove(residue::unknown_state);
     if (answer.found == "LISTEN") co_return check_result::channels;
     co_return answer.found.empty() ? check_result::nothing : check_result::locks;
 }
 
 /// Checks only for the kinds of state that the session was pinned for.
-task<check_result> check_pin_causes(session_state& session, server_link& link)
+task<check_result> check_pin_causes(session_state& session, server_connection& server)
 {
     const auto state =
-        co_await run_state_query(session, link, state_query(session.pinning.state_kinds(), {}));
+        co_await run_state_query(session, server, state_query(session.pinning.state_kinds(), {}));
     if (!state) co_return check_result::no_answer;
     const auto found = parse_state_report(*state).found;
     if (found == "LISTEN") co_return check_result::channels;
@@ -330,43 +332,43 @@ void confirm_recorded_state(session_state& session)
     if (session.transaction.status() == 'I') session.record.settings.observe_namespace({});
 }
 
-task<> check_standby(session_state& session, server_link& link)
+task<> check_standby(session_state& session, server_connection& server)
 {
     auto found = check_result::no_answer;
     // Try twice: a recovery conflict or a late cancel request may cancel the check.
-    for (int tries = 0; tries < 2 && found == check_result::no_answer && !link.is_broken();
+    for (int tries = 0; tries < 2 && found == check_result::no_answer && !server.is_broken();
          ++tries) {
-        if (co_await replay_state(session, link) == connection_readiness::lost) break;
-        found = co_await check_all_state(session, link);
+        if (co_await replay_state(session, server) == connection_readiness::lost) break;
+        found = co_await check_all_state(session, server);
     }
     if (found < check_result::state) {
-        co_await discover_custom_settings(session, link);
+        co_await discover_custom_settings(session, server);
         co_return session.pinning.request_check();
     }
-    if (!routing::is_unlikely(link.residue.uncertainty()) && !session.client.is_over())
+    if (!routing::is_unlikely(server.residue.uncertainty()) && !session.client.is_over())
         session.client.end_session(
             {.sqlstate = "57P01",
              .message =
-                 fmt::format("could not read the session's state from server {}", link.node()),
+                 fmt::format("could not read the session's state from server {}", server.node()),
              .detail = "A function that ran on that server may have changed settings."});
-    drop_connection(session, link);
+    drop_connection(session, server);
 }
 
 /// Applies the result of a state check on the primary, for a session that keeps its connection.
-task<> apply_primary_result(session_state& session, server_link& link, check_result found)
+task<> apply_primary_result(session_state& session, server_connection& server, check_result found)
 {
     auto& pinning = session.pinning;
     auto& tracker = session.record.tracker;
     const bool is_shared = session.checkout.shares_connections();
     if (!is_shared && found != check_result::nothing && found != check_result::no_answer &&
         !pinning.has_state())
-        pinning.note_state("session state that a function has left", link.node());
+        pinning.note_state("session state that a function has left", server.node());
     if (found >= check_result::state) {
         using cause = routing::session_tracker::pin_cause;
         co_return tracker.confirm_pin(session.effects.may_have_temporary() ? cause::temporary_tables
                                                                            : cause::code);
     }
-    co_await discover_custom_settings(session, link);
+    co_await discover_custom_settings(session, server);
     if (is_shared) co_return;
     tracker.unpin();
     // The end of a transaction that has written may still add state, or bring some back.
@@ -376,28 +378,28 @@ task<> apply_primary_result(session_state& session, server_link& link, check_res
     }
 }
 
-task<> check_primary(session_state& session, server_link& link)
+task<> check_primary(session_state& session, server_connection& server)
 {
     // Only a checkout can handle the failure of a deferred BEGIN.
     if (session.transaction.is_deferred()) co_return;
     auto found = check_result::no_answer;
-    if (co_await replay_state(session, link) == connection_readiness::ready)
-        found = co_await check_all_state(session, link);
-    co_await apply_primary_result(session, link, found);
+    if (co_await replay_state(session, server) == connection_readiness::ready)
+        found = co_await check_all_state(session, server);
+    co_await apply_primary_result(session, server, found);
 }
 
 /// In session pooling, finds out whether the session could do without its connection to the
 /// primary.
 task<> check_suspected_state(session_state& session)
 {
-    auto* const link = session.checkout.connection_to(session.pinning.state_node());
-    if (!link) co_return;
+    auto* const server = session.checkout.connection_to(session.pinning.state_node());
+    if (!server) co_return;
     auto found = check_result::no_answer;
-    if (link->settings_version == session.record.settings.version())
-        found = co_await check_all_state(session, *link);
-    else if (co_await replay_settings(session, *link))
-        found = co_await check_all_state(session, *link);
-    co_await apply_primary_result(session, *link, found);
+    if (server->settings_version == session.record.settings.version())
+        found = co_await check_all_state(session, *server);
+    else if (co_await replay_settings(session, *server))
+        found = co_await check_all_state(session, *server);
+    co_await apply_primary_result(session, *server, found);
     show_read_pin(session);
     confirm_recorded_state(session);
 }
@@ -416,15 +418,16 @@ bool is_state_check_due(const session_state& session)
 {
     auto& checkout = session.checkout;
     return session.pinning.is_check_due() && is_check_worthwhile(session) &&
-           !checkout.links.empty() && !session.transaction.is_open() &&
+           !checkout.connections.empty() && !session.transaction.is_open() &&
            !session.stream.drops_until_sync() &&
            !has_long_statement(session.pinning, session.record) &&
-           std::ranges::all_of(checkout.links, [](const auto& link) {
-               return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
+           std::ranges::all_of(checkout.connections, [](const auto& server) {
+               return server->ledger.is_idle() && server->status == 'I' &&
+                      server->cancels_under_way == 0;
            });
 }
 
-state_prefetch due_state_queries(session_state& session, const server_link& link)
+state_prefetch due_state_queries(session_state& session, const server_connection& server)
 {
     auto& record = session.record;
     const auto& pinning = session.pinning;
@@ -432,16 +435,16 @@ state_prefetch due_state_queries(session_state& session, const server_link& link
         session.checkout.shares_connections()
             ? pinning.is_check_due() && !session.effects.ddl_series.is_under_way() &&
                   (pinning.state_kinds() & pinning::anything) != 0
-            : link.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
+            : server.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
     const bool is_due = is_wanted && !is_pinned_by_temp_tables(session.pinning, session.effects) &&
                         record.settings.is_certain() &&
-                        link.settings_version == record.settings.version() &&
+                        server.settings_version == record.settings.version() &&
                         !has_long_statement(session.pinning, record);
     const auto custom = is_due ? session.client.catalog().settings.find(clock::now()) : nullptr;
     if (!custom) return {};
     using enum listed_settings::source;
     state_prefetch due{.full_query = full_state_query(record, *custom),
-                       .source = link.listed_settings.source_for(link.settings),
+                       .source = server.listed_settings.source_for(server.settings),
                        .reads_names = !custom->names_sql.empty()};
     due.queries = {due.source == view ? due.full_query : full_state_query(record, *custom, false)};
     if (due.reads_names) due.queries.push_back(custom->names_sql);
@@ -450,7 +453,7 @@ state_prefetch due_state_queries(session_state& session, const server_link& link
     return due;
 }
 
-void save_state_rows(session_work& work, server_link& link, state_prefetch sent,
+void save_state_rows(session_work& work, server_connection& server, state_prefetch sent,
                      std::span<const std::string> rows)
 {
     using enum listed_settings::source;
@@ -464,10 +467,10 @@ void save_state_rows(session_work& work, server_link& link, state_prefetch sent,
     if (sent.reads_names) work.internal.prefetch(sent.queries[1], results[1]);
     const auto values = rows.subspan(results.size());
     if (sent.source == both) {
-        link.listed_settings.remember(link.settings, values, results.back());
+        server.listed_settings.remember(server.settings, values, results.back());
         insert_settings(results.front(), results.back());
     } else if (sent.source == show_all) {
-        const auto list = link.listed_settings.confirm(link.settings, values);
+        const auto list = server.listed_settings.confirm(server.settings, values);
         if (!list) return;  // the state check will run the full query
         insert_settings(results.front(), *list);
     }
@@ -493,35 +496,35 @@ task<> check_session_state(session_state& session)
         if (!state || !parse_state_report(*state).found.empty()) co_return;
     }
     auto worst = check_result::nothing;
-    server_link* with_channels = nullptr;
-    for (std::size_t i = 0; i < checkout.links.size() && worst < check_result::state; ++i) {
-        auto& link = *checkout.links[i];
-        if (link.settings_version != record.settings.version()) {
+    server_connection* with_channels = nullptr;
+    for (std::size_t i = 0; i < checkout.connections.size() && worst < check_result::state; ++i) {
+        auto& server = *checkout.connections[i];
+        if (server.settings_version != record.settings.version()) {
             // Replaying custom settings defines their names, which must be recorded for the
             // connection.
-            co_await define_custom_settings(session, link);
-            if (!co_await replay_settings(session, link)) co_return;
+            co_await define_custom_settings(session, server);
+            if (!co_await replay_settings(session, server)) co_return;
         }
-        const bool is_untouched = !link.residue.has(residue::pinning_state) &&
-                                  !link.residue.has(residue::unknown_state) &&
-                                  link.node() != checkout.main_node() &&
-                                  link.node() != session.pinning.state_node();
+        const bool is_untouched = !server.residue.has(residue::pinning_state) &&
+                                  !server.residue.has(residue::unknown_state) &&
+                                  server.node() != checkout.main_node() &&
+                                  server.node() != session.pinning.state_node();
         if (is_untouched) continue;
         if (checks_all)
-            worst = std::max(worst, co_await check_all_state(session, link));
+            worst = std::max(worst, co_await check_all_state(session, server));
         else
-            worst = std::max(worst, co_await check_pin_causes(session, link));
-        if (worst == check_result::channels && !with_channels) with_channels = &link;
+            worst = std::max(worst, co_await check_pin_causes(session, server));
+        if (worst == check_result::channels && !with_channels) with_channels = &server;
     }
     confirm_recorded_state(session);
     if (worst > check_result::channels) co_return;
-    for (std::size_t i = 0; i < checkout.links.size(); ++i)
-        co_await discover_custom_settings(session, *checkout.links[i]);
+    for (std::size_t i = 0; i < checkout.connections.size(); ++i)
+        co_await discover_custom_settings(session, *checkout.connections[i]);
     if (with_channels) {
         session.pinning.note_state("LISTEN", with_channels->node());
         if (!co_await session.channels.share(*with_channels)) co_return;
     }
-    for (const auto& each : checkout.links) each->residue.remove(residue::pinning_state);
+    for (const auto& each : checkout.connections) each->residue.remove(residue::pinning_state);
     session.pinning.unpin();
     session.pinning.forget_state();
     session.effects.confirm_temporary(false);
@@ -531,9 +534,9 @@ task<> check_session_state(session_state& session)
 task<> check_standby_state(session_state& session)
 {
     auto& checkout = session.checkout;
-    for (auto i = checkout.links.size(); i > 0 && !session.transaction.is_open(); --i) {
-        auto& link = *checkout.links[i - 1];
-        if (link.residue.has_unknown_standby_state()) co_await check_standby(session, link);
+    for (auto i = checkout.connections.size(); i > 0 && !session.transaction.is_open(); --i) {
+        auto& server = *checkout.connections[i - 1];
+        if (server.residue.has_unknown_standby_state()) co_await check_standby(session, server);
     }
     confirm_recorded_state(session);
 }
@@ -550,19 +553,19 @@ task<> check_state_for_request(session_state& session, const request_route& rout
     confirm_recorded_state(session);
 }
 
-runtime::task<> rule_out_implicit_state(session_state& session, server_link& link)
+runtime::task<> rule_out_implicit_state(session_state& session, server_connection& server)
 {
     auto& client = session.client;
     const auto& checkout = session.checkout;
-    if (checkout.shares_connections() || checkout.links.size() > 1 ||
+    if (checkout.shares_connections() || checkout.connections.size() > 1 ||
         client.settings->pin_unknown_functions == config::unknown_function_policy::trust ||
         client.catalog().has_no_implicit_state_since(session.pinning.last_request_at()) ||
         needs_effect_analysis(client, checkout))
         co_return;
     const auto began = clock::now();
-    const auto code = co_await run_internal(session, link, routing::queries::implicit_state,
+    const auto code = co_await run_internal(session, server, routing::queries::implicit_state,
                                             query_purpose::state_check);
-    if (link.is_broken() || client.is_over()) co_return;
+    if (server.is_broken() || client.is_over()) co_return;
 
     if (code && code.value().empty()) co_return client.catalog().note_no_implicit_state(began);
     client.end_session(

@@ -24,10 +24,10 @@ struct state_prefetch {
     listed_settings::source source = listed_settings::source::view;
     bool reads_names = false;  ///< One query lists the custom settings.
 };
-/// Returns no queries unless a session state check will run on `link` after the current request.
-state_prefetch due_state_queries(session_state& session, const server_link& link);
+/// Returns no queries unless a session state check will run on `server` after the current request.
+state_prefetch due_state_queries(session_state& session, const server_connection& server);
 /// Saves the rows of the prefetched queries for the session state check.
-void save_state_rows(session_work& work, server_link& link, state_prefetch sent,
+void save_state_rows(session_work& work, server_connection& server, state_prefetch sent,
                      std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(session_state& session);
@@ -43,6 +43,6 @@ runtime::task<> check_state_for_request(session_state& session, const request_ro
 // a session has outlived its connection.
 
 /// Ends a session that has just got another connection, unless its database has no such code.
-runtime::task<> rule_out_implicit_state(session_state& session, server_link& link);
+runtime::task<> rule_out_implicit_state(session_state& session, server_connection& server);
 
 }  // namespace pgtorii::core

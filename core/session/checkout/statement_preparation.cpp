@@ -27,17 +27,17 @@ bool is_described_in_request(const session_work& work, const request_message& bi
     });
 }
 
-/// Returns a statement of the request whose result type on `link` may differ from the description
+/// Returns a statement of the request whose result type on `server` may differ from the description
 /// that the client received, or null. `renewed` lists the statements already prepared again for
 /// this request.
 const prepared_statement* find_changed_result_type(const session_work& work,
-                                                   const server_link& link,
+                                                   const server_connection& server,
                                                    const statement_id_list& renewed)
 {
     for (const auto& item : work.request.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
-        const auto entry = link.statements.find(item.statement->link_name());
-        if (entry == link.statements.end() || entry->second.shape == item.statement->shape)
+        const auto entry = server.statements.find(item.statement->link_name());
+        if (entry == server.statements.end() || entry->second.shape == item.statement->shape)
             continue;
         const bool is_described = is_described_in_request(work, item);
         const bool is_own = item.statement->is_sql || item.statement->is_cut;
@@ -48,11 +48,12 @@ const prepared_statement* find_changed_result_type(const session_work& work,
     return nullptr;
 }
 
-/// Returns a statement whose result type must be verified on `link`, or null. That includes a
-/// described statement that `link` lacks, because preparing it again may change its result type,
+/// Returns a statement whose result type must be verified on `server`, or null. That includes a
+/// described statement that `server` lacks, because preparing it again may change its result type,
 /// unless it is one of `failed`.
 const prepared_statement* find_unverified_result_type(session_record& record,
-                                                      const session_work& work, server_link& link,
+                                                      const session_work& work,
+                                                      server_connection& server,
                                                       const statement_id_list& renewed = {},
                                                       const statement_id_list& failed = {})
 {
@@ -62,12 +63,12 @@ const prepared_statement* find_unverified_result_type(session_record& record,
             work.names.made(item.statement->name) ||
             std::ranges::count(failed, item.statement->id) > 0)
             continue;
-        if (lacks_statement(record, link, *item.statement, item.statement->link_name()) &&
+        if (lacks_statement(record, server, *item.statement, item.statement->link_name()) &&
             !is_described_in_request(work, item)) {
             return item.statement.get();
         }
     }
-    return find_changed_result_type(work, link, renewed);
+    return find_changed_result_type(work, server, renewed);
 }
 
 /// Returns true if the request can still be sent after `statement` could not be prepared, and owes
@@ -85,11 +86,11 @@ bool may_fail_in_request(session_state& session, const prepared_statement& state
 
 /// Prepares a statement under the client's name for it. With `is_guarded`, a savepoint keeps a
 /// failure from aborting the open transaction.
-void prepare_by_name(session_state& session, server_link& link, const prepared_statement& wanted,
-                     bool is_guarded)
+void prepare_by_name(session_state& session, server_connection& server,
+                     const prepared_statement& wanted, bool is_guarded)
 {
-    const auto switching = settings_switch_for(session.record, session.transaction, link, wanted);
-    internal_messages out{session.home(), link};
+    const auto switching = settings_switch_for(session.record, session.transaction, server, wanted);
+    internal_messages out{session.worker(), server};
     if (is_guarded) out.run("SAVEPOINT pgtorii");
     add_preparation(out, wanted, switching);
     if (is_guarded) out.run("RELEASE pgtorii");
@@ -109,13 +110,13 @@ task<> report_replay_failure(session_state& session)
 }
 
 /// Sends an internal Parse and Describe for a statement.
-void prepare_and_describe(session_state& session, server_link& link,
+void prepare_and_describe(session_state& session, server_connection& server,
                           const prepared_statement& wanted)
 {
     const auto& name = wanted.link_name();
-    internal_messages out{session.home(), link};
-    if (!name.empty() && link.statements.contains(name)) out.drop_statement(name);
-    const auto switching = settings_switch_for(session.record, session.transaction, link, wanted);
+    internal_messages out{session.worker(), server};
+    if (!name.empty() && server.statements.contains(name)) out.drop_statement(name);
+    const auto switching = settings_switch_for(session.record, session.transaction, server, wanted);
     out.run_each(switching.apply).parse(name, wanted.text, wanted.parameter_types());
     out.describe_statement(name).run_each(switching.restore).sync().send();
 }
@@ -123,12 +124,12 @@ void prepare_and_describe(session_state& session, server_link& link,
 /// A failed transaction cannot prepare what `ROLLBACK; EXECUTE p` needs. Returns a command that
 /// ends the failure and leaves the first statement of such a Query the same effect, or an empty
 /// string.
-std::string recovery_for(session_state& session, server_link& link)
+std::string recovery_for(session_state& session, server_connection& server)
 {
     const auto& facts = session.work().request.facts;
-    if (link.status != 'E' || !facts || !facts->is_multi() ||
+    if (server.status != 'E' || !facts || !facts->is_multi() ||
         !session.work().request.items.empty() ||
-        !lacks_statements(session.record, session.work(), link))
+        !lacks_statements(session.record, session.work(), server))
         return {};
     const auto& first = facts->first();
     if (ends_transaction(first)) return "ROLLBACK AND CHAIN";
@@ -138,11 +139,11 @@ std::string recovery_for(session_state& session, server_link& link)
 }
 
 /// Prepares a statement under the name of one that is not needed itself, or cannot be prepared.
-task<> prepare_placeholder(session_state& session, server_link& link, std::string name,
+task<> prepare_placeholder(session_state& session, server_connection& server, std::string name,
                            std::string sql)
 {
-    internal_messages{session.home(), link}.parse(name, sql).sync().send();
-    if (co_await finish_internal(session, link)) link.statements[name] = {};
+    internal_messages{session.worker(), server}.parse(name, sql).sync().send();
+    if (co_await finish_internal(session, server)) server.statements[name] = {};
 }
 
 /// Returns a statement that fails with this error.
@@ -160,7 +161,7 @@ bool executes(const routing::query_facts& text, const std::string& name)
     });
 }
 
-task<bool> prepare_missing(session_state& session, server_link& link)
+task<bool> prepare_missing(session_state& session, server_connection& server)
 {
     auto& client = session.client;
     const auto facts = session.work().request.facts;
@@ -169,41 +170,41 @@ task<bool> prepare_missing(session_state& session, server_link& link)
     const bool only_names = is_single && needs_only_name(*facts);
     const auto needed = session.work().needed_statements;
     const bool are_listed = is_single && facts->first().lists_statements;
-    const bool replays_all = must_replay_all(session.record, link, needed, are_listed);
+    const bool replays_all = must_replay_all(session.record, server, needed, are_listed);
     for (const auto& each : needed) {
-        if (!replays_all && !lacks_statement(session.record, link, *each, each->name)) continue;
-        internal_messages{session.home(), link}.drop_statement(each->name).send();
+        if (!replays_all && !lacks_statement(session.record, server, *each, each->name)) continue;
+        internal_messages{session.worker(), server}.drop_statement(each->name).send();
         if (only_names) {
             // The real statement may no longer be valid.
-            co_await prepare_placeholder(session, link, each->name, "ROLLBACK");
-            if (client.is_over() || link.is_broken()) co_return true;
+            co_await prepare_placeholder(session, server, each->name, "ROLLBACK");
+            if (client.is_over() || server.is_broken()) co_return true;
             continue;
         }
         // A statement that is replayed only because user code might run it must not fail the
         // client's transaction.
         const bool is_run = is_execute && each->name == facts->first().name;
-        const bool is_guarded = link.status == 'T' && !is_run;
-        prepare_by_name(session, link, *each, is_guarded);
-        const auto prepared = co_await finish_internal(session, link);
-        if (client.is_over() || link.is_broken()) co_return true;
+        const bool is_guarded = server.status == 'T' && !is_run;
+        prepare_by_name(session, server, *each, is_guarded);
+        const auto prepared = co_await finish_internal(session, server);
+        if (client.is_over() || server.is_broken()) co_return true;
         if (prepared) {
-            link.statements[each->name] = placed_statement::replayed(*each);
+            server.statements[each->name] = placed_statement::replayed(*each);
             continue;
         }
         const auto* const error = session.work().internal.last_error();
         const bool is_executed = error && facts && executes(*facts, each->name);
         const auto failing = is_executed ? statement_that_raises(*error) : std::string{};
         if (is_guarded) {
-            (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
-            if (client.is_over() || link.is_broken()) co_return true;
+            (void)co_await run_internal(session, server, "ROLLBACK TO pgtorii; RELEASE pgtorii");
+            if (client.is_over() || server.is_broken()) co_return true;
         } else if (is_run && session.transaction.status() != 'E' && error) {
             co_await report_replay_failure(session);
             co_return false;
         }
         // In a Query with several statements, the error belongs at the EXECUTE.
-        if (is_executed && link.status != 'E') {
-            co_await prepare_placeholder(session, link, each->name, failing);
-            if (client.is_over() || link.is_broken()) co_return true;
+        if (is_executed && server.status != 'E') {
+            co_await prepare_placeholder(session, server, each->name, failing);
+            if (client.is_over() || server.is_broken()) co_return true;
         }
     }
     co_return true;
@@ -211,13 +212,13 @@ task<bool> prepare_missing(session_state& session, server_link& link)
 
 }  // namespace
 
-task<bool> replay_statements(session_state& session, server_link& link)
+task<bool> replay_statements(session_state& session, server_connection& server)
 {
-    const auto recovery = recovery_for(session, link);
+    const auto recovery = recovery_for(session, server);
     if (!recovery.empty()) {
         // The command undoes settings in place of the client's own.
         session.work().internal.report_parameters(true);
-        const auto has_recovered = co_await run_internal(session, link, recovery);
+        const auto has_recovered = co_await run_internal(session, server, recovery);
         session.work().internal.report_parameters(false);
         if (!has_recovered) co_return true;
         if (const auto& first = session.work().request.facts->first(); ends_transaction(first))
@@ -225,11 +226,11 @@ task<bool> replay_statements(session_state& session, server_link& link)
         else
             session.record.settings.completed(first, recovery, true);
     }
-    const bool is_served = co_await prepare_missing(session, link);
-    if (!recovery.empty() && !link.is_broken() && !session.client.is_over()) {
-        (void)co_await run_internal(session, link,
+    const bool is_served = co_await prepare_missing(session, server);
+    if (!recovery.empty() && !server.is_broken() && !session.client.is_over()) {
+        (void)co_await run_internal(session, server,
                                     R"(ROLLBACK TO "pgtorii: the transaction has failed before")");
-        if (link.status != 'E') link.residue.add(residue::broken);
+        if (server.status != 'E') server.residue.add(residue::broken);
     }
     co_return is_served;
 }
@@ -239,47 +240,47 @@ task<bool> describe_sql_statements(session_state& session)
     const auto statements = session.record.prepared.take_undescribed();
     // The connection that ran PREPARE is still held, and has the types that it chose.
     for (const auto& statement : statements) {
-        const auto& links = session.checkout.links;
-        const auto holder = std::ranges::find_if(links, [&statement](const auto& link) {
-            const auto entry = link->statements.find(statement->name);
-            return !link->is_broken() && entry != link->statements.end() &&
+        const auto& links = session.checkout.connections;
+        const auto holder = std::ranges::find_if(links, [&statement](const auto& server) {
+            const auto entry = server->statements.find(statement->name);
+            return !server->is_broken() && entry != server->statements.end() &&
                    entry->second.id == statement->id;
         });
         if (holder == links.end() || statement->inferred.are_known()) continue;
-        auto& link = **holder;
-        internal_messages{session.home(), link}
+        auto& server = **holder;
+        internal_messages{session.worker(), server}
             .describe_statement(
                 statement->link_name(),
                 session.work().pending.add(protocol::expected_kind::describe_statement, statement))
             .sync()
             .send();
         // If its table is gone, the error follows the ParameterDescription.
-        (void)co_await finish_internal(session, link);
+        (void)co_await finish_internal(session, server);
     }
     co_return true;
 }
 
 bool must_check_result_type(session_state& session, const request_framing& framing,
-                            server_link& link)
+                            server_connection& server)
 {
     if (framing.type != request_framing::kind::extended) return false;
-    const auto is_from_elsewhere = [&link](const request_message& item) {
+    const auto is_from_elsewhere = [&server](const request_message& item) {
         return item.type == 'B' && item.statement && item.statement->shape != 0 &&
-               item.statement->described_on != link.connected_at;
+               item.statement->described_on != server.connected_at;
     };
     return (session.checkout.shares_connections() ||
             session.work().request.has_message(is_from_elsewhere)) &&
            session.transaction.status() != 'E' &&
-           find_unverified_result_type(session.record, session.work(), link) != nullptr;
+           find_unverified_result_type(session.record, session.work(), server) != nullptr;
 }
 
-task<bool> replay_and_describe(session_state& session, server_link& link)
+task<bool> replay_and_describe(session_state& session, server_connection& server)
 {
     auto& client = session.client;
     statement_id_list renewed;
     statement_id_list failed;
-    while (const auto* const wanted =
-               find_unverified_result_type(session.record, session.work(), link, renewed, failed)) {
+    while (const auto* const wanted = find_unverified_result_type(session.record, session.work(),
+                                                                  server, renewed, failed)) {
         // Another session may have prepared the statement before the table changed, so prepare it
         // again once before reporting an error.
         const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();
@@ -293,13 +294,13 @@ task<bool> replay_and_describe(session_state& session, server_link& link)
             co_await fail_after_local_error(session);
             co_return false;
         }
-        prepare_and_describe(session, link, *wanted);
+        prepare_and_describe(session, server, *wanted);
         const auto statement = *wanted;  // the request stays valid even if the client disconnects
-        const auto prepared = co_await finish_internal(session, link);
+        const auto prepared = co_await finish_internal(session, server);
         if (client.is_over()) co_return false;
-        if (link.is_broken()) co_return true;
+        if (server.is_broken()) co_return true;
         if (!prepared && may_fail_in_request(session, statement)) {
-            link.statements.erase(statement.link_name());
+            server.statements.erase(statement.link_name());
             failed.push_back(statement.id);
             continue;
         }
@@ -307,7 +308,7 @@ task<bool> replay_and_describe(session_state& session, server_link& link)
             co_await report_replay_failure(session);
             co_return false;
         }
-        link.statements[statement.link_name()] =
+        server.statements[statement.link_name()] =
             placed_statement::replayed(statement, prepared.shape);
     }
     session.work().unpreparable_statements = std::move(failed);

@@ -81,33 +81,33 @@ prepared_statement placeholder_for(session_record& record, const prepared_statem
 
 /// Prepares the missing statements that a message names in SQL. They are sent just before the
 /// message in the same request, so no wait is needed. The client receives any error.
-void replay_named(session_state& session, server_link& link, const request_message& item)
+void replay_named(session_state& session, server_connection& server, const request_message& item)
 {
     auto& record = session.record;
     if (!names_statements(item)) return;
     const bool are_listed = item.facts() && item.facts()->first().lists_statements;
     const auto needed = item.statement->is_sql ? std::vector{item.statement} : item.extra().named;
-    const bool replays_all = must_replay_all(record, link, needed, are_listed);
+    const bool replays_all = must_replay_all(record, server, needed, are_listed);
     const bool runs_them = item.statement->is_sql || !needs_only_name(*item.facts());
     for (const auto& each : needed) {
-        if (!replays_all && !lacks_statement(record, link, *each, each->name)) continue;
-        replay_in_request(session, link, runs_them ? *each : placeholder_for(record, *each));
+        if (!replays_all && !lacks_statement(record, server, *each, each->name)) continue;
+        replay_in_request(session, server, runs_them ? *each : placeholder_for(record, *each));
     }
 }
 
-bool needs_statement(session_record& record, server_link& link, const request_message& item)
+bool needs_statement(session_record& record, server_connection& server, const request_message& item)
 {
     const auto* const wanted = required_statement(item);
     if (!wanted || wanted->is_cut) return false;
     if (wanted->is_sql && item.type != 'P') return false;  // replay_named() has prepared it
-    return lacks_statement(record, link, *wanted, required_statement_name(item));
+    return lacks_statement(record, server, *wanted, required_statement_name(item));
 }
 
 /// Returns a name that the message uses and that is free in the session, but still has an old
-/// statement on `link`. That statement must be closed first. Returns null if there is none.
-const std::string* stale_name(const server_link& link, const request_message& item)
+/// statement on `server`. That statement must be closed first. Returns null if there is none.
+const std::string* stale_name(const server_connection& server, const request_message& item)
 {
-    if (link.statements.empty() || item.is_broken) return nullptr;
+    if (server.statements.empty() || item.is_broken) return nullptr;
     const std::string* name = nullptr;
     if (item.type == 'P') {
         const bool may_be_there = item.name_bytes > 0 && item.statement && !item.extra().conflict;
@@ -115,21 +115,21 @@ const std::string* stale_name(const server_link& link, const request_message& it
     } else if (item.type == 'B' || (item.type == 'D' && !item.names_portal)) {
         if (!item.statement) name = &item.extra().unknown_name;
     }
-    return name && link.statements.contains(*name) ? name : nullptr;
+    return name && server.statements.contains(*name) ? name : nullptr;
 }
 
 /// Prepares a missing statement just before the message that needs it. The replies are discarded,
 /// but the client receives an error (such as a dropped table) as if its own Parse had failed.
-void replay_statement(session_state& session, server_link& link,
+void replay_statement(session_state& session, server_connection& server,
                       const prepared_statement& statement)
 {
-    internal_messages out{session.home(), link};
+    internal_messages out{session.worker(), server};
     const auto& name = statement.link_name();
     const bool begins_transaction = session.transaction.status() == 'I' &&
-                                    !link.ledger.awaits_sync() && !session.work().pipeline;
-    if (!name.empty() && link.statements.contains(name)) out.close_statement(name);
+                                    !server.ledger.awaits_sync() && !session.work().pipeline;
+    if (!name.empty() && server.statements.contains(name)) out.close_statement(name);
     const auto switching =
-        settings_switch_for(session.record, session.transaction, link, statement);
+        settings_switch_for(session.record, session.transaction, server, statement);
     out.to(consumer::replay).run_each(switching.apply);
     out.parse(name, statement.text, statement.parameter_types(),
               session.work().pending.add(protocol::expected_kind::parse,
@@ -146,23 +146,24 @@ void replay_statement(session_state& session, server_link& link,
         statement.facts->first().kind == statement_kind::call)
         out.run("BEGIN").run("COMMIT");
     out.send();
-    link.statements[name] = placed_statement::replayed(statement);
+    server.statements[name] = placed_statement::replayed(statement);
 }
 
-/// Makes the statement or portal that the message names on `link` match the session's.
-void synchronize_object(session_state& session, server_link& link, const request_message& item)
+/// Makes the statement or portal that the message names on `server` match the session's.
+void synchronize_object(session_state& session, server_connection& server,
+                        const request_message& item)
 {
-    auto& home = session.home();
+    auto& worker = session.worker();
     if (item.is_lost_portal) {
         // A Query on another server has closed the client's unnamed portal. Source: PostgreSQL,
         // protocol-flow, Extended Query.
-        internal_messages{home, link}.close_portal({}).send();
-    } else if (const auto* const name = stale_name(link, item)) {
-        internal_messages{home, link}.drop_statement(*name).send();
+        internal_messages{worker, server}.close_portal({}).send();
+    } else if (const auto* const name = stale_name(server, item)) {
+        internal_messages{worker, server}.drop_statement(*name).send();
     } else if (item.extra().conflict) {
-        replay_statement(session, link, placeholder_for(session.record, *item.extra().conflict));
+        replay_statement(session, server, placeholder_for(session.record, *item.extra().conflict));
     } else {
-        replay_statement(session, link, *item.statement);
+        replay_statement(session, server, *item.statement);
     }
 }
 
@@ -234,11 +235,11 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
 
 }  // namespace
 
-bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
-                     const std::string& name)
+bool lacks_statement(session_record& record, server_connection& server,
+                     const prepared_statement& wanted, const std::string& name)
 {
-    const auto entry = link.statements.find(name);
-    if (entry == link.statements.end() || !entry->second.serves_as(wanted)) return true;
+    const auto entry = server.statements.find(name);
+    if (entry == server.statements.end() || !entry->second.serves_as(wanted)) return true;
     if (entry->second.is_unread &&
         !session_settings::are_equal(wanted.text_settings, record.settings.text_settings_now())) {
         return true;
@@ -248,23 +249,24 @@ bool lacks_statement(session_record& record, server_link& link, const prepared_s
     return false;
 }
 
-bool lacks_statements(session_record& record, const session_work& work, server_link& link)
+bool lacks_statements(session_record& record, const session_work& work, server_connection& server)
 {
     return std::ranges::any_of(work.needed_statements, [&](const prepared_ptr& each) {
-        return lacks_statement(record, link, *each, each->name);
+        return lacks_statement(record, server, *each, each->name);
     });
 }
 
-bool must_replay_all(session_record& record, server_link& link,
+bool must_replay_all(session_record& record, server_connection& server,
                      const std::vector<prepared_ptr>& wanted, bool are_listed)
 {
     return are_listed && std::ranges::any_of(wanted, [&](const prepared_ptr& each) {
-               return lacks_statement(record, link, *each, each->name);
+               return lacks_statement(record, server, *each, each->name);
            });
 }
 
 settings_switch settings_switch_for(session_record& record, const transaction& transaction,
-                                    const server_link& link, const prepared_statement& wanted)
+                                    const server_connection& server,
+                                    const prepared_statement& wanted)
 {
     const auto& current = record.settings.text_settings_now();
     if (wanted.facts && !wanted.facts->is_multi()) {
@@ -276,7 +278,7 @@ settings_switch settings_switch_for(session_record& record, const transaction& t
     // After a change of search_path, PostgreSQL would parse the text again under the current
     // settings.
     if (wanted.search_path != record.settings.search_path_now()) return {};
-    if (!routing::is_unlikely(link.residue.uncertainty()))
+    if (!routing::is_unlikely(server.residue.uncertainty()))
         return switch_with_saved_values(current, wanted.text_settings, transaction.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
@@ -295,94 +297,96 @@ void add_preparation(internal_messages& out, const prepared_statement& wanted,
     out.run_each(switching.restore);
 }
 
-void replay_in_request(session_state& session, server_link& link, const prepared_statement& wanted)
+void replay_in_request(session_state& session, server_connection& server,
+                       const prepared_statement& wanted)
 {
-    internal_messages out{session.home(), link};
+    internal_messages out{session.worker(), server};
     out.drop_statement(wanted.name).to(consumer::replay);
     add_preparation(out, wanted,
-                    settings_switch_for(session.record, session.transaction, link, wanted));
+                    settings_switch_for(session.record, session.transaction, server, wanted));
     out.send();
-    link.statements[wanted.name] = placed_statement::replayed(wanted);
-    link.note_brought(wanted.name);
+    server.statements[wanted.name] = placed_statement::replayed(wanted);
+    server.note_brought(wanted.name);
 }
 
-void close_stale_names(session_state& session, server_link& link)
+void close_stale_names(session_state& session, server_connection& server)
 {
     bool is_closed = false;
     for (const auto& each : session.work().request.facts->statements) {
         if (!names_prepared_statement(each.kind)) continue;
-        if (session.record.prepared.find(each.name) || !link.statements.contains(each.name))
+        if (session.record.prepared.find(each.name) || !server.statements.contains(each.name))
             continue;
-        internal_messages{session.home(), link}.drop_statement(each.name).send();
+        internal_messages{session.worker(), server}.drop_statement(each.name).send();
         is_closed = true;
     }
-    if (is_closed) internal_messages{session.home(), link}.sync().send();
+    if (is_closed) internal_messages{session.worker(), server}.sync().send();
 }
 
-void close_dropped_statements(session_home& home, const session_record& record, server_link& link,
-                              bool needs_sync)
+void close_dropped_statements(worker_context& worker, const session_record& record,
+                              server_connection& server, bool needs_sync)
 {
     bool is_closed = false;
-    for (const auto& name : std::exchange(link.names_to_close, {})) {
-        const auto entry = link.statements.find(name);
-        if (entry == link.statements.end()) continue;
+    for (const auto& name : std::exchange(server.names_to_close, {})) {
+        const auto entry = server.statements.find(name);
+        if (entry == server.statements.end()) continue;
         const auto current = record.prepared.find(name);
         if (current && current->id == entry->second.id) continue;
-        internal_messages{home, link}.drop_statement(name).send();
+        internal_messages{worker, server}.drop_statement(name).send();
         is_closed = true;
     }
-    if (is_closed && needs_sync) internal_messages{home, link}.sync().send();
+    if (is_closed && needs_sync) internal_messages{worker, server}.sync().send();
 }
 
-void prepare_for_message(session_state& session, server_link& link, const request_message& item)
+void prepare_for_message(session_state& session, server_connection& server,
+                         const request_message& item)
 {
     // A plain read names no other statement, and advances no sequence.
     const auto* const facts = item.facts().get();
     const bool needs_checks = facts && !facts->is_plain_read;
-    if (needs_checks && !link.ledger.is_skipping()) {
+    if (needs_checks && !server.ledger.is_skipping()) {
         // Close other sessions' statements that the SQL could see. For a portal, that was done
         // before its Bind.
         const bool uses_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
         if (!uses_portal) {
             for (const auto& name : foreign_statements(session.record, session.checkout,
-                                                       session.work(), link, *facts)) {
-                internal_messages{session.home(), link}.drop_statement(name).send();
+                                                       session.work(), server, *facts)) {
+                internal_messages{session.worker(), server}.drop_statement(name).send();
             }
         }
-        if (names_statements(item)) replay_named(session, link, item);
+        if (names_statements(item)) replay_named(session, server, item);
         if (item.type == 'E' && session.transaction.has_unreported_loss() &&
-            commits(facts->first()) && !session.record.tracker.unit_ends_transaction()) {
+            commits(facts->first()) && !session.record.tracker.request_ends_transaction()) {
             // After this error the server skips the COMMIT and the rest of its request.
-            internal_messages out{session.home(), link, consumer::lost_commit};
+            internal_messages out{session.worker(), server, consumer::lost_commit};
             out.run("ROLLBACK").run("pgtorii: the transaction of this COMMIT was lost").send();
         }
-        if (item.type == 'E' && session.is_main(link) &&
+        if (item.type == 'E' && session.is_main(server) &&
             needs_earlier_snapshot(session.record, session.transaction, *facts))
-            take_snapshot_in_request(session.home(), link);
+            take_snapshot_in_request(session.worker(), server);
         if (facts->uses_process_ids && item.type == 'E') {
-            session.ids().send_checks(link, item);
+            session.ids().send_checks(server, item);
         } else if (facts->uses_process_ids && item.type == 'B') {
-            if (const auto replacement = session.ids().rewrite_for_bind(link, item))
-                return replay_statement(session, link, *replacement);
+            if (const auto replacement = session.ids().rewrite_for_bind(server, item))
+                return replay_statement(session, server, *replacement);
         }
     }
-    if (needs_statement(session.record, link, item) || stale_name(link, item) ||
+    if (needs_statement(session.record, server, item) || stale_name(server, item) ||
         item.is_lost_portal)
-        synchronize_object(session, link, item);
+        synchronize_object(session, server, item);
     if (const auto& arguments = item.extra().cached_arguments) {
-        internal_messages{session.home(), link, consumer::replay}
+        internal_messages{session.worker(), server, consumer::replay}
             .run_portal(*item.statement, *arguments)
             .send();
     }
-    if (needs_checks && item.type == 'E' && must_discard_sequences(session, link, item.facts()))
-        discard_sequences_in_request(session.home(), link);
+    if (needs_checks && item.type == 'E' && must_discard_sequences(session, server, item.facts()))
+        discard_sequences_in_request(session.worker(), server);
 }
 
 bool needs_earlier_snapshot(const session_record& record, const transaction& transaction,
                             const routing::query_facts& text)
 {
     if (!transaction.has_read_elsewhere() || transaction.has_snapshot() ||
-        record.tracker.unit_ends_transaction())
+        record.tracker.request_ends_transaction())
         return false;
     for (const auto& each : text.statements) {
         if (ends_transaction(each)) break;
@@ -392,16 +396,16 @@ bool needs_earlier_snapshot(const session_record& record, const transaction& tra
     return false;
 }
 
-void take_snapshot_in_request(session_home& home, server_link& primary)
+void take_snapshot_in_request(worker_context& worker, server_connection& primary)
 {
-    internal_messages{home, primary}.only_parse("SELECT 1").send();
+    internal_messages{worker, primary}.only_parse("SELECT 1").send();
 }
 
-bool must_discard_sequences(session_state& session, server_link& link,
+bool must_discard_sequences(session_state& session, server_connection& server,
                             const routing::query_facts_ptr& sent)
 {
     auto& checkout = session.checkout;
-    if (!checkout.shares_connections() || link.node() != checkout.main_node() ||
+    if (!checkout.shares_connections() || server.node() != checkout.main_node() ||
         session.transaction.status() == 'E')
         return false;
     const auto& first = sent->first();
@@ -415,15 +419,15 @@ bool must_discard_sequences(session_state& session, server_link& link,
     const bool is_alone = session.transaction.status() == 'I' && request.has_end &&
                           (request.items.empty() || !request.is_pipeline) &&
                           !session.pinning.is_pinned();
-    if (!checkout.sequences.note_use(link, use, is_alone)) return false;
+    if (!checkout.sequences.note_use(server, use, is_alone)) return false;
     // DISCARD takes a snapshot, and would make `SET TRANSACTION ...; INSERT ...` fail.
-    if (link.status == 'T' && !use.reads_values &&
+    if (server.status == 'T' && !use.reads_values &&
         first.begin_isolation != routing::isolation::unspecified)
         return false;
-    return link.residue.remove(residue::foreign_sequences);
+    return server.residue.remove(residue::foreign_sequences);
 }
 
-void discard_sequences_before_request(session_state& session, server_link& link)
+void discard_sequences_before_request(session_state& session, server_connection& server)
 {
     if (session.work().request.is_single_statement && session.work().request.plain_read) return;
     // DISCARD takes a snapshot, so it must follow such statements, inside the request.
@@ -431,20 +435,20 @@ void discard_sequences_before_request(session_state& session, server_link& link)
         return item.is(routing::statement_kind::begin) ||
                (item.facts() && must_precede_snapshot(item.facts()->first()));
     };
-    if (link.status == 'T' && session.work().request.has_message(precedes_snapshot)) return;
+    if (server.status == 'T' && session.work().request.has_message(precedes_snapshot)) return;
     const bool is_needed = session.work().request.has_message([&](const request_message& item) {
         const bool prepares = item.type == 'P' || item.type == 'B';
         const bool may_run = item.type == 'E' || (prepares && !session.work().request.has_end);
-        return may_run && item.facts() && must_discard_sequences(session, link, item.facts());
+        return may_run && item.facts() && must_discard_sequences(session, server, item.facts());
     });
     if (!is_needed) return;
-    internal_messages{session.home(), link}.run("DISCARD SEQUENCES").sync().send();
+    internal_messages{session.worker(), server}.run("DISCARD SEQUENCES").sync().send();
 }
 
-void discard_sequences_in_request(session_home& home, server_link& link)
+void discard_sequences_in_request(worker_context& worker, server_connection& server)
 {
-    internal_messages{home, link, consumer::replay}.run("DISCARD SEQUENCES").send();
-    link.note_sequences_discarded();
+    internal_messages{worker, server, consumer::replay}.run("DISCARD SEQUENCES").send();
+    server.note_sequences_discarded();
 }
 
 }  // namespace pgtorii::core

@@ -20,49 +20,52 @@ inline bool needs_only_name(const routing::query_facts& facts)
     return !facts.is_multi() && (facts.first().kind == routing::statement_kind::prepare ||
                                  facts.first().kind == routing::statement_kind::deallocate);
 }
-/// Returns true if `link` lacks `wanted` under `name`. SQL uses the client's own name.
-bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
-                     const std::string& name);
-/// Returns true if `link` lacks a statement that the current request names.
-bool lacks_statements(session_record& record, const session_work& work, server_link& link);
+/// Returns true if `server` lacks `wanted` under `name`. SQL uses the client's own name.
+bool lacks_statement(session_record& record, server_connection& server,
+                     const prepared_statement& wanted, const std::string& name);
+/// Returns true if `server` lacks a statement that the current request names.
+bool lacks_statements(session_record& record, const session_work& work, server_connection& server);
 /// Returns true if the request reads pg_prepared_statements and a statement is missing. All are
 /// then prepared again, so that they appear in the order of their creation.
-bool must_replay_all(session_record& record, server_link& link,
+bool must_replay_all(session_record& record, server_connection& server,
                      const std::vector<prepared_ptr>& wanted, bool are_listed);
 /// Returns the SET commands for replaying a statement under the settings of its original Parse.
 /// Uses SET LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
 settings_switch settings_switch_for(session_record& record, const transaction& transaction,
-                                    const server_link& link, const prepared_statement& wanted);
+                                    const server_connection& server,
+                                    const prepared_statement& wanted);
 /// Adds the messages that prepare a statement under the client's name for it.
 void add_preparation(internal_messages& out, const prepared_statement& wanted,
                      const settings_switch& switching);
 
-/// Prepares a statement on `link` in the middle of a request.
-void replay_in_request(session_state& session, server_link& link, const prepared_statement& wanted);
-/// Closes the statements on `link` whose names a Query uses but the session does not know.
-void close_stale_names(session_state& session, server_link& link);
+/// Prepares a statement on `server` in the middle of a request.
+void replay_in_request(session_state& session, server_connection& server,
+                       const prepared_statement& wanted);
+/// Closes the statements on `server` whose names a Query uses but the session does not know.
+void close_stale_names(session_state& session, server_connection& server);
 /// Closes the statements that the session has dropped, before a request. The Close messages join an
 /// extended request; before a Query they need their own Sync.
-void close_dropped_statements(session_home& home, const session_record& record, server_link& link,
-                              bool needs_sync);
-/// Prepares `link` so that the message behaves as on a dedicated connection.
-void prepare_for_message(session_state& session, server_link& link, const request_message& item);
+void close_dropped_statements(worker_context& worker, const session_record& record,
+                              server_connection& server, bool needs_sync);
+/// Prepares `server` so that the message behaves as on a dedicated connection.
+void prepare_for_message(session_state& session, server_connection& server,
+                         const request_message& item);
 
 // Prepares statements on a server connection before a request is sent, and waits for the result.
 
-/// Prepares the statements that a Query names and `link` lacks. Returns false if the one to run
+/// Prepares the statements that a Query names and `server` lacks. Returns false if the one to run
 /// cannot be prepared (its table is gone); the client then has PostgreSQL's error.
-runtime::task<bool> replay_statements(session_state& session, server_link& link);
+runtime::task<bool> replay_statements(session_state& session, server_connection& server);
 /// Learns the parameter types of the statements that PREPARE has created. Requires that no
 /// transaction is open, which an error of the Describe would abort. Always returns true.
 runtime::task<bool> describe_sql_statements(session_state& session);
-/// Returns true if the client relies on an earlier description of a result, unverified on `link`.
+/// Returns true if the client relies on an earlier description of a result, unverified on `server`.
 bool must_check_result_type(session_state& session, const request_framing& framing,
-                            server_link& link);
+                            server_connection& server);
 /// Prepares and describes the statements whose result type is unverified. Returns false if that
 /// fails or a result type has changed; the client then has the error that PostgreSQL would give.
 /// The caller must check whether the connection was lost.
-runtime::task<bool> replay_and_describe(session_state& session, server_link& link);
+runtime::task<bool> replay_and_describe(session_state& session, server_connection& server);
 
 // PostgreSQL refuses to change a transaction's characteristics after its first query (25001). If
 // that query has run elsewhere, the primary must take a snapshot first. Otherwise a transaction
@@ -72,19 +75,19 @@ runtime::task<bool> replay_and_describe(session_state& session, server_link& lin
 bool needs_earlier_snapshot(const session_record& record, const transaction& transaction,
                             const routing::query_facts& text);
 /// Sends messages that take the snapshot in the middle of an extended request.
-void take_snapshot_in_request(session_home& home, server_link& primary);
+void take_snapshot_in_request(worker_context& worker, server_connection& primary);
 
 // Discards other sessions' values of currval() and lastval(); see sequence_values.
 
 /// Returns true if other sessions' sequence values must be discarded before this query runs. The
 /// query might read them, or mix its own with them.
-bool must_discard_sequences(session_state& session, server_link& link,
+bool must_discard_sequences(session_state& session, server_connection& server,
                             const routing::query_facts_ptr& sent);
 /// Sends DISCARD SEQUENCES before an extended request if necessary. Inside the request, it would
 /// make a statement that must run alone fail (25001). A request whose end has not arrived may still
 /// execute what it prepares.
-void discard_sequences_before_request(session_state& session, server_link& link);
+void discard_sequences_before_request(session_state& session, server_connection& server);
 /// Sends DISCARD SEQUENCES in the middle of a request.
-void discard_sequences_in_request(session_home& home, server_link& link);
+void discard_sequences_in_request(worker_context& worker, server_connection& server);
 
 }  // namespace pgtorii::core

@@ -26,29 +26,30 @@ bool stops_resolving(const client& client)
 }
 
 /// Runs an internal query. It also fails at the time limit and at a cancel request.
-task<query_result> query_primary(session_state& session, server_link& link, std::string_view sql)
+task<query_result> query_primary(session_state& session, server_connection& server,
+                                 std::string_view sql)
 {
-    send_internal_query(session.home(), link, sql);
-    return collect_result(session, link, interruption::cancel);
+    send_internal_query(session.worker(), server, sql);
+    return collect_result(session, server, interruption::cancel);
 }
 
 /// Queries one primary for the commit's outcome. The result `in_progress` means that the caller
 /// should retry.
-task<commit_finding> query_commit_outcome(session_state& session, server_link& link,
+task<commit_finding> query_commit_outcome(session_state& session, server_connection& server,
                                           primary_run& before)
 {
     const auto& work = session.work();
-    const auto failure = [&link](std::string_view reason) {
+    const auto failure = [&server](std::string_view reason) {
         return commit_finding{
-            link.is_broken() ? commit_outcome::in_progress : commit_outcome::unknown, reason};
+            server.is_broken() ? commit_outcome::in_progress : commit_outcome::unknown, reason};
     };
     constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
-    const auto identity = co_await query_primary(session, link, primary_run::sql());
-    const auto current_run = read_primary_run(session, link, identity);
+    const auto identity = co_await query_primary(session, server, primary_run::sql());
+    const auto current_run = read_primary_run(session, server, identity);
     if (!current_run) co_return failure(unanswered);
     // The query takes a transaction ID. Roll it back, because a commit would wait for standbys.
     auto sql = "BEGIN; " + xid_report::sql(work.commit.mark().xid) + "; ROLLBACK";
-    const auto status = co_await query_primary(session, link, sql);
+    const auto status = co_await query_primary(session, server, sql);
     if (!status) co_return failure(unanswered);
     const auto report = xid_report::read(status.value());
     const auto found =
@@ -63,7 +64,7 @@ task<commit_finding> query_commit_outcome(session_state& session, server_link& l
                       "SET LOCAL client_min_messages = warning; "
                       "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', ''); COMMIT",
                       report.waits_for_apply ? "remote_apply" : "on");
-    const auto barrier = co_await query_primary(session, link, sql);
+    const auto barrier = co_await query_primary(session, server, sql);
     if (barrier && !barrier.was_wait_canceled) co_return found;
     co_return failure("The transaction is committed on the primary, but no synchronous standby "
                       "has confirmed it.");
@@ -71,20 +72,22 @@ task<commit_finding> query_commit_outcome(session_state& session, server_link& l
 
 /// Adds the ParameterStatus messages that follow the commit. To learn the values, the settings of
 /// the session and of its transaction are replayed. Returns false if that fails.
-task<bool> add_parameters(session_state& session, server_link& link, protocol::message_buffer& out)
+task<bool> add_parameters(session_state& session, server_connection& server,
+                          protocol::message_buffer& out)
 {
     auto& settings = session.record.settings;
-    auto statements = session_settings::statements_between(link.settings, settings.link_settings());
+    auto statements =
+        session_settings::statements_between(server.settings, settings.link_settings());
     statements.emplace_back("BEGIN");
     std::ranges::move(settings.transaction_statements(0), std::back_inserter(statements));
     statements.emplace_back("COMMIT");
     for (const auto& each : statements) {
-        if (!co_await query_primary(session, link, each)) co_return false;
+        if (!co_await query_primary(session, server, each)) co_return false;
     }
-    for (const auto& [name, at_login] : link.parameters) {
+    for (const auto& [name, at_login] : server.parameters) {
         if (name == "application_name" || !std::ranges::all_of(name, routing::is_word_part))
             continue;
-        const auto shown = co_await query_primary(session, link, "SHOW " + name);
+        const auto shown = co_await query_primary(session, server, "SHOW " + name);
         if (!shown) co_return false;
         out.parameter_status(name, shown.value());
     }
@@ -114,24 +117,24 @@ void add_pending_reply(protocol::message_buffer& out, const protocol::reply_ledg
         out.ready_for_query('I');
 }
 
-/// Substitutes `link` for the lost connection, so that the commit has its usual effects on the
-/// session. The recorded state of `link` is invalid afterwards. Returns false if the session cannot
-/// continue.
-task<bool> complete_request(session_state& session, server_link& link,
+/// Substitutes `server` for the lost connection, so that the commit has its usual effects on the
+/// session. The recorded state of `server` is invalid afterwards. Returns false if the session
+/// cannot continue.
+task<bool> complete_request(session_state& session, server_connection& server,
                             protocol::reply_ledger pending_replies)
 {
     protocol::message_buffer parameters;
     const bool has_parameters = !session.work().commit.has_reported_parameter ||
-                                co_await add_parameters(session, link, parameters);
-    link.input = {};
-    link.ledger = std::move(pending_replies);
-    session.transaction.set_node(link.node());
+                                co_await add_parameters(session, server, parameters);
+    server.input = {};
+    server.ledger = std::move(pending_replies);
+    session.transaction.set_node(server.node());
     session.writes.note_resolved_commit();
-    while (link.ledger.size() > 0) {
+    while (server.ledger.size() > 0) {
         protocol::message_buffer reply;
-        if (link.ledger.size() == 1) reply.raw(parameters.take());
-        add_pending_reply(reply, link.ledger);
-        if (!apply_replies(session, link, reply.bytes())) co_return false;
+        if (server.ledger.size() == 1) reply.raw(parameters.take());
+        add_pending_reply(reply, server.ledger);
+        if (!apply_replies(session, server, reply.bytes())) co_return false;
     }
     if (session.work().held.is_held_for(held_replies::catalog_check)) {
         session.work().held.end_hold(held_replies::catalog_check);
@@ -155,22 +158,22 @@ task<commit_finding> resolve_on_primary(session_state& session, primary_run befo
         const int node = session.cluster().view->primary;
         if (auto* const old = checkout.connection_to(node)) drop_connection(session, *old);
         (void)co_await checkout.obtain(node, true, true);
-        auto* const link = checkout.connection_to(node);
-        if (!link) {
+        auto* const server = checkout.connection_to(node);
+        if (!server) {
             checkout.avoid(node);
             continue;
         }
-        while (found.outcome == commit_outcome::in_progress && !link->is_broken() &&
+        while (found.outcome == commit_outcome::in_progress && !server->is_broken() &&
                !stops_resolving(client)) {
-            found = co_await query_commit_outcome(session, *link, before);
+            found = co_await query_commit_outcome(session, *server, before);
             if (found.outcome == commit_outcome::in_progress)
                 co_await client.sleep(std::chrono::milliseconds{200}, interruption::cancel);
         }
         if (found.outcome == commit_outcome::committed &&
-            !co_await complete_request(session, *link, pending_replies))
+            !co_await complete_request(session, *server, pending_replies))
             client.is_gone = true;
-        checkout.cancel(*link);  // a wait for standbys would continue after the close
-        drop_connection(session, *link);
+        checkout.cancel(*server);  // a wait for standbys would continue after the close
+        drop_connection(session, *server);
     }
     client.wants_cancel = false;
     if (found.outcome == commit_outcome::in_progress) found.outcome = commit_outcome::unknown;
@@ -179,13 +182,13 @@ task<commit_finding> resolve_on_primary(session_state& session, primary_run befo
 
 }  // namespace
 
-lost_commit::lost_commit(const server_link& link, clock::time_point lost_at)
-    : node(link.node()),
-      pending_replies(link.ledger)
+lost_commit::lost_commit(const server_connection& server, clock::time_point lost_at)
+    : node(server.node()),
+      pending_replies(server.ledger)
 {
-    if (!link.run) return;
-    run = *link.run;
-    run->seen_at += std::chrono::duration_cast<primary_run::time>(lost_at - link.run_seen_at);
+    if (!server.run) return;
+    run = *server.run;
+    run->seen_at += std::chrono::duration_cast<primary_run::time>(lost_at - server.run_seen_at);
 }
 
 task<commit_finding> resolve_commit(session_state& session, lost_commit lost)
@@ -207,7 +210,7 @@ task<commit_finding> resolve_commit(session_state& session, lost_commit lost)
                                        "has an unknown outcome"};
     const auto index = static_cast<std::size_t>(found.outcome);
     const auto xid = work.commit.mark().xid;
-    session.home().figures.interrupted_commits.at(index).add();
+    session.worker().figures.interrupted_commits.at(index).add();
     session.client.write_log(
         config::message_level::log,
         {.message =

@@ -27,9 +27,9 @@ void forget_transaction(session_state& session)
     session.record.tracker.lost_transaction();
     session.record.settings.rolled_back();
     session.work().portals.close_all();
-    for (const auto& each : session.checkout.links) {
+    for (const auto& each : session.checkout.connections) {
         if (each->residue.has(residue::read_transaction))
-            roll_back_on_standby(session.home(), *each);
+            roll_back_on_standby(session.worker(), *each);
     }
     session.transaction.forget();
     session.writes.forget();
@@ -60,10 +60,10 @@ task<bool> fail_transaction(session_state& session)
 
 /// Returns true if the client has received all replies and expects none, so that an error would be
 /// unsolicited.
-bool is_answered_already(const session_state& session, const server_link& link)
+bool is_answered_already(const session_state& session, const server_connection& server)
 {
     return session.work().progress.is_open_ended() && session.stream.streaming_bytes() == 0 &&
-           !link.ledger.is_copying_in() && link.ledger.is_settled() &&
+           !server.ledger.is_copying_in() && server.ledger.is_settled() &&
            session.client.input.bytes().empty() && !session.client.socket.is_readable();
 }
 
@@ -84,7 +84,7 @@ void end_lost_request(session_state& session, const loss_situation& situation,
     const bool may_be_done = work.progress.is_query() && loss_of(situation) == loss::rolled_back;
     const auto* const end = may_be_done ? transaction_end_of_query(work) : nullptr;
     if (end && end->kind == statement_kind::rollback)
-        session.home().replies.command_complete("ROLLBACK");
+        session.worker().replies.command_complete("ROLLBACK");
     else if (!work.progress.has_failed())
         session.client.add_error(error);
     session.client.send_replies();
@@ -137,10 +137,11 @@ task<bool> is_gone_after_probe(client& client, checkout& checkout, int node)
 {
     constexpr std::chrono::seconds limit{5};
     constexpr std::chrono::milliseconds poll_interval{20};
-    const auto since = client.home.loop.now();
+    const auto since = client.worker.loop.now();
     if (co_await is_gone(client, checkout, node)) co_return true;
     std::optional<bool> was_absent;
-    while (!was_absent.has_value() && !client.is_over() && client.home.loop.now() - since < limit) {
+    while (!was_absent.has_value() && !client.is_over() &&
+           client.worker.loop.now() - since < limit) {
         // Wait once more after the health check, because its result may not have reached this
         // thread yet.
         was_absent = client.cluster().was_absent(node, since);
@@ -179,12 +180,12 @@ void lose_transaction(session_state& session, std::optional<int> unreported)
     forget_transaction(session);
 }
 
-void lose_idle_transaction(session_state& session, server_link& link)
+void lose_idle_transaction(session_state& session, server_connection& server)
 {
-    const int node = link.node();
-    const bool moves = may_move_transaction(session) && !link.ledger.is_skipping() &&
-                       !session.record.tracker.unit_is_at_work();
-    drop_connection(session, link);
+    const int node = server.node();
+    const bool moves = may_move_transaction(session) && !server.ledger.is_skipping() &&
+                       !session.record.tracker.request_is_running();
+    drop_connection(session, server);
     if (moves)
         displace_transaction(session, node);
     else
@@ -224,26 +225,26 @@ task<> fail_after_local_error(session_state& session)
     }
 }
 
-task<bool> handle_connection_loss(session_state& session, server_link& link)
+task<bool> handle_connection_loss(session_state& session, server_connection& server)
 {
     auto& work = session.work();
     auto& client = session.client;
     auto& tracker = session.record.tracker;
     auto& transaction = session.transaction;
-    const int node = link.node();
+    const int node = server.node();
     // Use the primary from the start of the request, because it may be marked as down by now.
     const int main = transaction.writing_node();
     const bool is_main = session.checkout.is_exclusive || node == main;
-    const bool is_cut = link.input.is_forwarding();
-    const bool was_joined = link.residue.has(residue::read_transaction) && !is_main;
-    const bool is_open = is_main && tracker.unit_is_open();
+    const bool is_cut = server.input.is_forwarding();
+    const bool was_joined = server.residue.has(residue::read_transaction) && !is_main;
+    const bool is_open = is_main && tracker.request_is_open();
     const auto server_error = std::exchange(work.lost_error, nullptr);
     const bool is_conflict =
         server_error && !is_main &&
         classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     if (is_conflict) remember_interrupted_fetch(client, session.record, work);
     const auto lost_at = session.now();
-    session.writes.abandon(link);
+    session.writes.abandon(server);
     bool is_terminated_by_admin = false;
     if (!server_error) {
         session.cluster().request_health_check(node);
@@ -261,7 +262,7 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
                                               is_changing_settings(work),
                              .is_terminated_by_admin = is_terminated_by_admin,
                              .in_transaction = transaction.status() != 'I' || is_open,
-                             .may_be_committed = has_committed || tracker.unit_may_commit()};
+                             .may_be_committed = has_committed || tracker.request_may_commit()};
     const bool ends = loss_of(situation) == loss::session_ends;
     // A FATAL error is also the answer to the queued requests.
     if (has_queued(work))
@@ -273,29 +274,29 @@ task<bool> handle_connection_loss(session_state& session, server_link& link)
         session.writes.forget();
     }
     const auto state_lost = state_lost_error(session.checkout, session.pinning, node);
-    if (!ends && is_answered_already(session, link)) {
+    if (!ends && is_answered_already(session, server)) {
         // The loss of a transaction block is reported at the next statement. Work outside a block
         // has been rolled back, which must be reported before anything else runs.
-        if (is_open || !tracker.unit_is_at_work()) {
+        if (is_open || !tracker.request_is_running()) {
             work.progress.stop_sending();
             drop_marked_results(work);
             if (is_open) {
-                lose_idle_transaction(session, link);
+                lose_idle_transaction(session, server);
             } else {
-                drop_connection(session, link);
+                drop_connection(session, server);
                 forget_transaction(session);
             }
             co_return true;
         }
         co_await client.wait_until(
-            [&] { return client.is_gone || !is_answered_already(session, link); },
+            [&] { return client.is_gone || !is_answered_already(session, server); },
             {.ends_at = interruption::termination});
         if (client.is_over()) co_return false;
     }
-    lost_commit lost{link, lost_at};
-    drop_connection(session, link);
+    lost_commit lost{server, lost_at};
+    drop_connection(session, server);
     if (is_cut) co_return false;  // an error cannot follow a partly forwarded message
-    if (is_main && tracker.unit_may_commit() && work.commit.is_enabled() &&
+    if (is_main && tracker.request_may_commit() && work.commit.is_enabled() &&
         !work.progress.has_failed()) {
         const auto found = co_await resolve_commit(session, std::move(lost));
         if (is_session_over(session)) co_return false;
@@ -362,19 +363,19 @@ bool may_move_transaction(const session_state& session)
            session.record.settings.is_certain();
 }
 
-void drop_at_checkout(session_state& session, server_link& link)
+void drop_at_checkout(session_state& session, server_connection& server)
 {
     if (session.transaction.status() != 'I' && !may_move_transaction(session))
         session.work().reads.forbid_replay();
-    drop_connection(session, link);
+    drop_connection(session, server);
 }
 
 void displace_transaction(session_state& session, int node)
 {
     // One of the standbys may be the next primary.
-    for (const auto& each : session.checkout.links) {
+    for (const auto& each : session.checkout.connections) {
         if (!each->residue.has(residue::read_transaction)) continue;
-        roll_back_on_standby(session.home(), *each);
+        roll_back_on_standby(session.worker(), *each);
         session.work().portals.lose({.node = each->node()});
     }
     session.work().reads.note_loss(node);
@@ -382,11 +383,11 @@ void displace_transaction(session_state& session, int node)
     session.writes.forget();
 }
 
-void return_queued_to_input(client& client, session_work& work, server_link& link)
+void return_queued_to_input(client& client, session_work& work, server_connection& server)
 {
     if (has_queued(work)) {
-        link.residue.add(residue::lost);
-        link.residue.add(residue::broken);
+        server.residue.add(residue::lost);
+        server.residue.add(residue::broken);
         const auto messages = work.pipeline->take_retryable();
         client.input.prepend(std::as_bytes(std::span{messages}));
     }
@@ -450,7 +451,7 @@ task<> fail_segment(session_state& session, bool is_whole)
     // abandon_request() closes the connection that has this request's BEGIN, so that transaction is
     // lost.
     const bool has_begun =
-        session.transaction.status() == 'I' && session.record.tracker.unit_is_open();
+        session.transaction.status() == 'I' && session.record.tracker.request_is_open();
     const bool is_idle = session.transaction.status() == 'I' && !has_begun;
     if (!is_idle) session.client.send_refusal();
     abandon_request(session);

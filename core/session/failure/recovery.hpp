@@ -31,7 +31,7 @@ bool ends_for_new_primary(session_state& session, int node);
 void lose_transaction(session_state& session, std::optional<int> unreported = {});
 /// Closes the lost connection of a transaction whose client waits for no answer. The transaction
 /// moves or fails with the next request.
-void lose_idle_transaction(session_state& session, server_link& link);
+void lose_idle_transaction(session_state& session, server_connection& server);
 /// Fails the transaction after the client has received an error; a lost one has failed already.
 /// Returns false if the outcome is unknown.
 runtime::task<bool> ensure_transaction_failed(session_state& session);
@@ -42,7 +42,7 @@ runtime::task<> fail_after_local_error(session_state& session);
 const routing::statement_facts* transaction_end_of_request(const session_work& work);
 /// Reports the loss of the request's connection to the client. Returns false if the session is
 /// over.
-runtime::task<bool> handle_connection_loss(session_state& session, server_link& link);
+runtime::task<bool> handle_connection_loss(session_state& session, server_connection& server);
 
 // A READ COMMITTED transaction that has only read survives the loss of its server. It is displaced
 // until move_transaction() begins it again elsewhere.
@@ -52,14 +52,14 @@ bool may_move_transaction(const session_state& session);
 
 /// Closes a connection during a checkout. If state on that connection kept the transaction from
 /// moving, the transaction remains unmovable.
-void drop_at_checkout(session_state& session, server_link& link);
+void drop_at_checkout(session_state& session, server_connection& server);
 
 /// Records that a transaction that may move has lost its connection to the primary `node`.
 void displace_transaction(session_state& session, int node);
 
 /// Gives up the pipeline's connection, and returns the queued requests that may run again to the
 /// client's input. On a standby that is all of them. The pipeline ends if its queue is then empty.
-void return_queued_to_input(client& client, session_work& work, server_link& link);
+void return_queued_to_input(client& client, session_work& work, server_connection& server);
 
 /// Answers each remaining request of a lost connection with an error, and ends the pipeline.
 void fail_queued(session_state& session);
@@ -78,7 +78,7 @@ runtime::task<> fail_segment(session_state& session, bool is_whole);
 
 /// The saved state of a connection that was lost during a commit.
 struct lost_commit {
-    lost_commit(const server_link& link, clock::time_point lost_at);
+    lost_commit(const server_connection& server, clock::time_point lost_at);
 
     int node;
     protocol::reply_ledger pending_replies;

@@ -226,11 +226,11 @@ void skip_request(session_state& session, const request_framing& framing)
     send_ready(session);
 }
 
-void end_request_elsewhere(session_state& session, const server_link* at)
+void end_request_elsewhere(session_state& session, const server_connection* at)
 {
-    for (const auto& each : session.checkout.links) {
+    for (const auto& each : session.checkout.connections) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
-        internal_messages out{session.home(), *each};
+        internal_messages out{session.worker(), *each};
         if (session.work().progress.has_failed() && !each->ledger.is_skipping()) {
             if (at && each.get() == session.checkout.main_connection() &&
                 session.transaction.status() == 'I')
@@ -252,7 +252,7 @@ void roll_back_open_segments(session_state& session)
         primary && primary->ledger.awaits_sync() && has_unmovable_state(session))
         session.client.end_session(
             state_lost_error(session.checkout, session.pinning, primary->node()));
-    std::erase_if(session.checkout.links,
+    std::erase_if(session.checkout.connections,
                   [](const auto& each) { return each->ledger.awaits_sync(); });
     session.record.settings.rolled_back();
     session.record.tracker.lost_transaction();
@@ -307,7 +307,7 @@ void report_shutdown(session_state& session)
     if (session.checkout.has_partial_reply()) return;
     const bool has_queued_writes =
         has_queued(session.work()) && session.work().pipeline->has_writes();
-    const bool is_in_doubt = (session.record.tracker.unit_may_commit() || has_queued_writes) &&
+    const bool is_in_doubt = (session.record.tracker.request_may_commit() || has_queued_writes) &&
                              !is_terminated_by_sql(session.work());
     auto error = is_in_doubt ? shutting_down_in_doubt : shutting_down;
     if (const auto reason = session.client.end_reason(); !reason.empty())

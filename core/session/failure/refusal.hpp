@@ -34,7 +34,7 @@ bool changes_session(const routing::statement_facts& statement);
 void skip_request(session_state& session, const request_framing& framing);
 /// Sends a Sync to the other connections that have served parts of the request. If a part has
 /// failed, first provokes an error there, so that all servers roll back.
-void end_request_elsewhere(session_state& session, const server_link* at);
+void end_request_elsewhere(session_state& session, const server_connection* at);
 /// Undoes the other servers' parts of a request that has failed before its Sync. Inside a
 /// transaction an error does that; outside, only closing the connection is certain.
 void roll_back_open_segments(session_state& session);
@@ -61,7 +61,7 @@ inline request_outcome unless_session_ended(session_state& session, request_outc
     return is_session_over(session) ? request_outcome::session_ended : outcome;
 }
 /// Ends a request that got no server connection, and reports the client's refusal. A transaction
-/// block must have failed already; see refused_statement.hpp.
+/// block must have failed already; see fail_request().
 request_outcome refuse_request(session_state& session, const request_framing& framing);
 
 }  // namespace pgtorii::core

@@ -21,26 +21,26 @@ using runtime::task;
 
 namespace {
 
-task<query_result> run_checks(session_state& session, server_link& link,
+task<query_result> run_checks(session_state& session, server_connection& server,
                               std::span<const std::string> state_queries)
 {
     auto& refuses_limit = session.client.catalog().refuses_set_config;
     // Prepared checks would have to be closed before the next DO, which could list them.
-    const bool follows_do = link.residue.uncertainty() == routing::uncertainty::hidden_text &&
+    const bool follows_do = server.residue.uncertainty() == routing::uncertainty::hidden_text &&
                             !session.effects.ddl_series.is_under_way();
     check_options options{.limits_lock_waits = !refuses_limit,
                           .prepares = !follows_do && may_prepare_checks(session.record)};
     for (;;) {
 
-        send_checks(session.home(), link, state_queries, options);
-        auto result = co_await finish_internal(session, link, query_purpose::state_check);
+        send_checks(session.worker(), server, state_queries, options);
+        auto result = co_await finish_internal(session, server, query_purpose::state_check);
         if (result) {
             if (!options.limits_lock_waits) refuses_limit = true;
             co_return result;
         }
         const auto* const error = session.work().internal.last_error();
         const auto sqlstate = error ? error->sqlstate : std::string{};
-        if (options.prepares) forget_prepared_checks(link);
+        if (options.prepares) forget_prepared_checks(server);
         if ((sqlstate == "22012" || sqlstate == "42501") && options.prepares)
             options.prepares = false;
         else if (sqlstate != "42501" || !std::exchange(options.limits_lock_waits, false))
@@ -50,19 +50,20 @@ task<query_result> run_checks(session_state& session, server_link& link,
 
 /// Asks the server whether the catalog or name resolution has changed. The session state check that
 /// would follow shares its round trip.
-task<std::optional<routing::effect_check>> check_effects(session_state& session, server_link& link)
+task<std::optional<routing::effect_check>> check_effects(session_state& session,
+                                                         server_connection& server)
 {
 
-    auto state = due_state_queries(session, link);
-    const auto result = co_await run_checks(session, link, state.queries);
+    auto state = due_state_queries(session, server);
+    const auto result = co_await run_checks(session, server, state.queries);
     const auto& rows = result.rows;
     std::array<std::string_view, 1> value;
     if (!result || rows.size() < 2 || !routing::read_row(std::as_bytes(std::span{rows[1]}), value))
         co_return std::nullopt;
     session.work().internal.prefetch(std::string{routing::queries::effect_check},
                                      std::string{value[0]});
-    save_state_rows(session.work(), link, std::move(state), std::span{rows}.subspan(2));
-    co_return link.catalog_counters.take(value[0], session.now());
+    save_state_rows(session.work(), server, std::move(state), std::span{rows}.subspan(2));
+    co_return server.catalog_counters.take(value[0], session.now());
 }
 
 /// Returns true if the transaction may have changed the catalog, whose entries are then stale.
@@ -94,43 +95,44 @@ constexpr std::string_view hides_warning_sql =
     "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')";
 
 /// The client's transaction after COMMIT AND CHAIN must stay unused, so chain a new one.
-std::string as_transaction(std::string_view sql, const server_link& link)
+std::string as_transaction(std::string_view sql, const server_connection& server)
 {
-    return std::string{sql} + (link.status == 'I' ? "" : "; COMMIT AND CHAIN");
+    return std::string{sql} + (server.status == 'I' ? "" : "; COMMIT AND CHAIN");
 }
 
-task<bool> run_barrier(session_state& session, server_link& link, std::chrono::seconds limit)
+task<bool> run_barrier(session_state& session, server_connection& server,
+                       std::chrono::seconds limit)
 {
     auto& client = session.client;
 
-    co_await session.checkout.wait_for_cancels(link, interruption::termination);
+    co_await session.checkout.wait_for_cancels(server, interruption::termination);
 
-    send_internal_query(session.home(), link, as_transaction(barrier_sql, link));
+    send_internal_query(session.worker(), server, as_transaction(barrier_sql, server));
     runtime::deadline pause{client.events, event_pause};
-    client.home.loop.arm(pause, limit);
+    client.worker.loop.arm(pause, limit);
     const auto cancel_if_due = [&] {
         // Closing the connection would leave the server process waiting.
         if (std::exchange(client.wants_cancel, false) || pause.has_passed()) {
-            if (link.cancels_under_way == 0) session.checkout.cancel(link);
-            client.home.loop.arm(pause, barrier_timeout);
+            if (server.cancels_under_way == 0) session.checkout.cancel(server);
+            client.worker.loop.arm(pause, barrier_timeout);
         }
         return false;
     };
     const auto result =
-        co_await collect_result(session, link, interruption::termination, cancel_if_due);
+        co_await collect_result(session, server, interruption::termination, cancel_if_due);
     co_return result && !result.was_wait_canceled;
 }
 
-task<bool> is_commit_confirmed(session_state& session, server_link* link)
+task<bool> is_commit_confirmed(session_state& session, server_connection* server)
 {
     auto& work = session.work();
     const bool is_only_slow = work.progress.commit_wait.strongest() == commit_wait::sign::slow;
-    if (!link || session.client.is_over()) co_return is_only_slow;
-    if (!is_only_slow) co_return co_await run_barrier(session, *link, barrier_timeout);
-    const auto sql = as_transaction(hides_warning_sql, *link);
-    const auto is_hidden = co_await run_internal(session, *link, sql, query_purpose::state_check);
+    if (!server || session.client.is_over()) co_return is_only_slow;
+    if (!is_only_slow) co_return co_await run_barrier(session, *server, barrier_timeout);
+    const auto sql = as_transaction(hides_warning_sql, *server);
+    const auto is_hidden = co_await run_internal(session, *server, sql, query_purpose::state_check);
     if (!is_hidden || is_hidden.value() != "t") co_return true;
-    co_return co_await run_barrier(session, *link, slow_barrier_timeout);
+    co_return co_await run_barrier(session, *server, slow_barrier_timeout);
 }
 
 constexpr std::chrono::seconds signal_wait_limit{5};
@@ -138,17 +140,17 @@ constexpr std::chrono::milliseconds signal_poll_interval{2};
 
 /// Ends a server process of a terminated session, which no other session can get any more. The
 /// session itself can only send a cancel request, which a function may catch.
-task<> terminate_process(session_state& session, server_link& link, std::uint32_t pid,
+task<> terminate_process(session_state& session, server_connection& server, std::uint32_t pid,
                          std::chrono::milliseconds timeout)
 {
     const auto sql = fmt::format(
         "SELECT pg_catalog.pg_terminate_backend(pid{}) FROM pg_catalog.pg_stat_get_activity({})",
         timeout.count() > 0 ? fmt::format(", {}", timeout.count()) : "", pid);
-    (void)co_await run_internal(session, link, sql);
+    (void)co_await run_internal(session, server, sql);
 }
 
-task<> wait_for_signal(session_state& session, server_link* link, session_ids::sent_signal sent,
-                       const runtime::deadline& limit)
+task<> wait_for_signal(session_state& session, server_connection* server,
+                       session_ids::sent_signal sent, const runtime::deadline& limit)
 {
     auto& client = session.client;
     const auto& signal = sent.signal;
@@ -158,24 +160,24 @@ task<> wait_for_signal(session_state& session, server_link* link, session_ids::s
         const auto& target = sent.receipt->session;
         if (!target || (!signal.terminates && !target->is_canceling)) break;
         // In a transaction, a failure of the query would abort the client's work.
-        if (signal.terminates && link && link->status == 'I' && link->ledger.is_idle()) {
-            if (const auto pid = target->backend_pid(link->node()); pid != 0)
-                co_await terminate_process(session, *link, pid, signal.timeout);
-            link = nullptr;
+        if (signal.terminates && server && server->status == 'I' && server->ledger.is_idle()) {
+            if (const auto pid = target->backend_pid(server->node()); pid != 0)
+                co_await terminate_process(session, *server, pid, signal.timeout);
+            server = nullptr;
         }
         co_await client.sleep(signal_poll_interval, interruption::none);
-        sent.receipt = ask_session(session.home().services, client.identity(), signal.target.key);
+        sent.receipt = ask_session(session.worker().services, client.identity(), signal.target.key);
     }
 }
 
 }  // namespace
 
-task<> check_catalog(session_state& session, server_link* link)
+task<> check_catalog(session_state& session, server_connection* server)
 {
     auto& effects = session.effects;
     session.work().held.end_hold(held_replies::catalog_check);
     std::optional<routing::effect_check> check;
-    if (link) check = co_await check_effects(session, *link);
+    if (server) check = co_await check_effects(session, *server);
     if (check && effects.confirm_search_path()) note_namespace(session, *check);
     if (check) effects.confirm_temporary(check->has_temporary);
     auto& catalog = session.client.catalog();
@@ -196,22 +198,22 @@ task<> check_catalog(session_state& session, server_link* link)
     send_ready(session);
 }
 
-task<> confirm_commit(session_state& session, server_link* link)
+task<> confirm_commit(session_state& session, server_connection* server)
 {
     auto& work = session.work();
     auto& client = session.client;
     if (client.has_sent_fatal && client.is_over()) co_return;
-    if (link && (link != session.checkout.main_connection() || !link->ledger.is_idle()))
-        link = nullptr;
-    const char status = link ? link->status : 'I';
-    const bool is_confirmed = co_await is_commit_confirmed(session, link);
+    if (server && (server != session.checkout.main_connection() || !server->ledger.is_idle()))
+        server = nullptr;
+    const char status = server ? server->status : 'I';
+    const bool is_confirmed = co_await is_commit_confirmed(session, server);
     // The loss is handled later, like that of an idle connection.
-    if (link && (!link->ledger.is_idle() || link->status != status)) {
-        link->residue.add(residue::lost);
-        link->residue.add(residue::broken);
+    if (server && (!server->ledger.is_idle() || server->status != status)) {
+        server->residue.add(residue::lost);
+        server->residue.add(residue::broken);
     }
     if (client.is_over() ||
-        (!is_confirmed && (!link || work.progress.commit_wait.has_later_replies()))) {
+        (!is_confirmed && (!server || work.progress.commit_wait.has_later_replies()))) {
         // A FATAL error of the server may be among the held replies.
         client.has_sent_fatal = false;
         if (!client.is_gone) end_unconfirmed(client, work);
@@ -228,15 +230,15 @@ task<> confirm_commit(session_state& session, server_link* link)
     flush_held_replies(client, work);
 }
 
-task<> wait_for_signals(session_state& session, server_link* link)
+task<> wait_for_signals(session_state& session, server_connection* server)
 {
     auto& work = session.work();
     work.progress.forget_signals();
     work.held.end_hold(held_replies::signals);
     runtime::deadline limit{session.client.events, event_pause};
-    session.home().loop.arm(limit, signal_wait_limit);
+    session.worker().loop.arm(limit, signal_wait_limit);
     const auto sent = session.ids().take_sent();
-    for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
+    for (const auto& each : sent) co_await wait_for_signal(session, server, each, limit);
     if (work.held.is_held_for(held_replies::catalog_check))
         co_return;  // check_catalog() sends ReadyForQuery
     send_ready(session);

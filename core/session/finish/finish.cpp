@@ -72,7 +72,7 @@ void count_query(const client& client, const transaction& transaction, session_w
                  clock::time_point began, bool was_in_transaction)
 {
     auto& figures = *client.figures;
-    const auto now = client.home.loop.now();
+    const auto now = client.worker.loop.now();
     figures.queries.add();
     figures.query_time.add(microseconds_of(now - began));
     if (!was_in_transaction) {
@@ -100,27 +100,27 @@ constexpr auto result_level = config::message_level::debug3;
     client.write_log(result_level, {.message = "request finished", .detail = detail});
 }
 
-bool has_unanswered_writes(session_state& session, const server_link& link)
+bool has_unanswered_writes(session_state& session, const server_connection& server)
 {
     return session.work().pipeline->has_writes() ||
-           (!link.ledger.is_idle() && !session.record.tracker.unit_is_read());
+           (!server.ledger.is_idle() && !session.record.tracker.request_is_read());
 }
 
 /// Keeps the server from starting the requests that it has received. A cancel request ends only
 /// one, and after an orderly close the server could still send its reply and go on with the next.
-runtime::task<> abort_queued(session_state& session, server_link& link)
+runtime::task<> abort_queued(session_state& session, server_connection& server)
 {
     auto& client = session.client;
-    const bool cancels = client.is_stopped || !has_unanswered_writes(session, link);
-    note_unanswered(session, link);
-    session.writes.abandon(link);
-    link.residue.add(residue::broken);
+    const bool cancels = client.is_stopped || !has_unanswered_writes(session, server);
+    note_unanswered(session, server);
+    session.writes.abandon(server);
+    server.residue.add(residue::broken);
     constexpr linger reset{.l_onoff = 1, .l_linger = 0};
-    (void)::setsockopt(link.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
-    link.transport.close();
-    if (cancels && !session.checkout.is_dead(link)) session.checkout.cancel_now(link);
-    co_await session.checkout.wait_for_cancels(link);
-    drop_connection(session, link);
+    (void)::setsockopt(server.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    server.transport.close();
+    if (cancels && !session.checkout.is_dead(server)) session.checkout.cancel_now(server);
+    co_await session.checkout.wait_for_cancels(server);
+    drop_connection(session, server);
 }
 
 }  // namespace
@@ -131,31 +131,31 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
     if (relayed.now == relay_state::status::timed_out) co_return session_ended;
     session.client.flush();
     const auto& held = session.work().held;
-    auto* const link = relayed.link;
-    bool is_lost = relayed.now == relay_state::status::link_lost;
+    auto* const server = relayed.server;
+    bool is_lost = relayed.now == relay_state::status::connection_lost;
     if (held.is_held_for(held_replies::signals)) {
-        co_await wait_for_signals(session, is_lost ? nullptr : link);
-        if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
+        co_await wait_for_signals(session, is_lost ? nullptr : server);
+        if (std::exchange(is_lost, false)) server->residue.add(residue::lost);
     }
     if (held.is_held_for(held_replies::catalog_check)) {
-        co_await check_catalog(session, is_lost ? nullptr : link);
+        co_await check_catalog(session, is_lost ? nullptr : server);
         // The request has been answered. The loss is handled later, like that of an idle
         // connection.
-        if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
+        if (std::exchange(is_lost, false)) server->residue.add(residue::lost);
     }
     if (held.is_held_for(held_replies::barrier))
-        co_await confirm_commit(session, is_lost ? nullptr : link);
+        co_await confirm_commit(session, is_lost ? nullptr : server);
     auto outcome = connection_lost;
     if (!is_lost)
-        outcome = close_request(session, link);
-    else if (!end_current_request(session) || !co_await handle_connection_loss(session, *link))
+        outcome = close_request(session, server);
+    else if (!end_current_request(session) || !co_await handle_connection_loss(session, *server))
         outcome = session_ended;
     if (outcome == connection_lost && has_queued(session.work())) fail_queued(session);
     // Only the primary answers in a failed transaction.
     if (outcome == answered && held.is_held_for(held_replies::abort) &&
         has_queued(session.work())) {
-        return_queued_to_input(session.client, session.work(), *link);
-        drop_connection(session, *link);
+        return_queued_to_input(session.client, session.work(), *server);
+        drop_connection(session, *server);
     }
     if (outcome != session_ended && held.is_held_for(held_replies::abort) &&
         !co_await abort_on_primary(session))
@@ -163,16 +163,16 @@ task<request_outcome> wait_and_close_request(session_state& session, relay_state
     co_return outcome;
 }
 
-request_outcome close_request(session_state& session, server_link* link)
+request_outcome close_request(session_state& session, server_connection* server)
 {
     if (!end_current_request(session)) return request_outcome::session_ended;
-    if (!link) return request_outcome::answered;
-    if (session.cached_reads.is_recording()) session.cached_reads.store(*link);
+    if (!server) return request_outcome::answered;
+    if (session.cached_reads.is_recording()) session.cached_reads.store(*server);
     if (!session.checkout.shares_connections() || session.transaction.status() != 'I' ||
         session.pinning.is_pinned())
-        link->last_statement = session.work().running_statement();
+        server->last_statement = session.work().running_statement();
     else
-        link->last_statement.clear();
+        server->last_statement.clear();
     return request_outcome::answered;
 }
 
@@ -183,7 +183,7 @@ bool finish_request(session_state& session, request_result& result)
     auto& work = session.work();
     const auto& transaction = session.transaction;
     always_assert(!result.is_pending());
-    const auto now = client.home.loop.now();
+    const auto now = client.worker.loop.now();
     if (result.outcome == answered) {
         result.stopwatch->finish(now);
         count_query(client, transaction, work, result.stopwatch->began(),
@@ -213,24 +213,24 @@ runtime::task<> abandon_pipeline(session_state& session)
     auto& client = session.client;
     auto& work = session.work();
     auto& transaction = session.transaction;
-    auto* const link = session.checkout.connection_to(work.pipeline->node());
-    if (!link) co_return;
+    auto* const server = session.checkout.connection_to(work.pipeline->node());
+    if (!server) co_return;
     if (!transaction.is_in_request()) transaction.enter_request(work.pipeline->main_node());
     const auto has_ended = [&] {
-        while (has_queued(work) && has_unanswered_writes(session, *link) && !client.is_ending &&
-               !link->is_broken() && work.drained_bytes <= discarded_bytes_max &&
-               pump_internal(session, *link)) {
-            if (!link->ledger.is_idle()) return false;
+        while (has_queued(work) && has_unanswered_writes(session, *server) && !client.is_ending &&
+               !server->is_broken() && work.drained_bytes <= discarded_bytes_max &&
+               pump_internal(session, *server)) {
+            if (!server->ledger.is_idle()) return false;
             transaction.exit_request();
             work.timer.discard();
-            (void)resume_queued(session, *link);
+            (void)resume_queued(session, *server);
             work.retry_buffer.forget();
-            apply_saved_replies(session, *link);
+            apply_saved_replies(session, *server);
         }
         return true;
     };
     co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
-    if (has_queued(work)) co_await abort_queued(session, *link);
+    if (has_queued(work)) co_await abort_queued(session, *server);
     transaction.exit_request();
 }
 

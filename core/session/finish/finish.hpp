@@ -19,8 +19,8 @@ inline bool must_wait_to_close(const session_work& work, const relay_state& rela
 }
 /// Ends a relayed request whose last reply must wait for a server.
 runtime::task<request_outcome> wait_and_close_request(session_state& session, relay_state relayed);
-/// Ends any other relayed request. `link` is null if the request failed while changing servers.
-request_outcome close_request(session_state& session, server_link* link);
+/// Ends any other relayed request. `server` is null if the request failed while changing servers.
+request_outcome close_request(session_state& session, server_connection* server);
 
 /// Every request ends here, once. Counts it if it was answered, and logs it. Returns false if the
 /// session is over.
@@ -34,16 +34,17 @@ runtime::task<> abandon_pipeline(session_state& session);
 // how names resolve. The check precedes ReadyForQuery, so that whatever the client does or triggers
 // next is analyzed with the new catalog.
 
-/// Runs the check, ends the transaction's writes, and sends ReadyForQuery. `link` is null if lost.
-runtime::task<> check_catalog(session_state& session, server_link* link);
+/// Runs the check, ends the transaction's writes, and sends ReadyForQuery. `server` is null if
+/// lost.
+runtime::task<> check_catalog(session_state& session, server_connection* server);
 
 /// Sends the withheld replies to a commit if the synchronous standbys confirm a later commit, and
-/// otherwise SQLSTATE 08007. `link` is null if the connection is lost.
-runtime::task<> confirm_commit(session_state& session, server_link* link);
+/// otherwise SQLSTATE 08007. `server` is null if the connection is lost.
+runtime::task<> confirm_commit(session_state& session, server_connection* server);
 
 /// Waits until the request's pg_cancel_backend() and pg_terminate_backend() calls have reached
 /// their servers, so that the client's next action cannot overtake them. Then releases
-/// ReadyForQuery. `link` is null if it was lost.
-runtime::task<> wait_for_signals(session_state& session, server_link* link);
+/// ReadyForQuery. `server` is null if it was lost.
+runtime::task<> wait_for_signals(session_state& session, server_connection* server);
 
 }  // namespace pgtorii::core

@@ -110,11 +110,13 @@ bool is_read_committed(session_record& record, const checkout& checkout)
                                      return each.name == "default_transaction_isolation";
                                  });
     if (has_own_default) return false;
-    return !checkout.links.empty() && std::ranges::all_of(checkout.links, [&](const auto& link) {
-        const bool is_used = link->status != 'I' || link->ledger.awaits_sync() ||
-                             (known.in_transaction && link->node() == checkout.main_node());
-        return !is_used || link->defaults_to_read_committed;
-    });
+    return !checkout.connections.empty() &&
+           std::ranges::all_of(checkout.connections, [&](const auto& server) {
+               const bool is_used =
+                   server->status != 'I' || server->ledger.awaits_sync() ||
+                   (known.in_transaction && server->node() == checkout.main_node());
+               return !is_used || server->defaults_to_read_committed;
+           });
 }
 
 /// Returns the part of a cached description that answers the client's Describe.
@@ -159,10 +161,10 @@ void update_portals(session_state& session, const cacheable_read& read)
 }
 
 /// Appends the replies that a server would have sent.
-void add_answer(session_home& home, session_record& record, const session_work& work,
+void add_answer(worker_context& worker, session_record& record, const session_work& work,
                 const cacheable_read& read, const cached_result& cached)
 {
-    auto& out = home.replies;
+    auto& out = worker.replies;
     const auto add = [&out](std::string_view messages) {
         out.raw(std::as_bytes(std::span{messages}));
     };
@@ -235,7 +237,7 @@ std::string_view cache_key_of(session_state& session, const cacheable_read& read
     const auto& client = session.client;
     auto& record = session.record;
     const auto& pool = *client.pool;
-    cache_key key{client.home.cache_key, pool.database, pool.user, read.sql};
+    cache_key key{client.worker.cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key);
     // The key includes the catalog version of the read's objects. A read that is cached by force
     // may also depend on objects that it does not name.
@@ -259,8 +261,9 @@ std::string_view cache_key_of(session_state& session, const cacheable_read& read
     }
     // If a connection's settings are unknown, version zero forces a miss: no result is stored under
     // it.
-    const bool is_known = std::ranges::all_of(
-        session.checkout.links, [](const auto& link) { return link->cache_version != 0; });
+    const bool is_known = std::ranges::all_of(session.checkout.connections, [](const auto& server) {
+        return server->cache_version != 0;
+    });
     return key.add(is_known ? pool.cache_version.load() : 0).text();
 }
 
@@ -279,10 +282,10 @@ bool build_cached_reply(session_state& session, const cacheable_read& read,
 {
     if (read.wants_description && description_for(read, cached).empty()) return false;
     if (read.needs_types && !cached.description.starts_with('t')) return false;
-    auto& home = session.home();
-    add_answer(home, session.record, session.work(), read, cached);
+    auto& worker = session.worker();
+    add_answer(worker, session.record, session.work(), read, cached);
     // Count the hit before the client can query the statistics.
-    session.cluster().cache->count_hit(home.loop.index());
+    session.cluster().cache->count_hit(worker.loop.index());
     record_without_server(session.client, session.record, session.work(), read.sql,
                           execution_kind::cache, rows_in(cached.rows));
     if (!read.statement) drop_unnamed_objects(session.record, session.work());

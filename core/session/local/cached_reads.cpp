@@ -66,7 +66,7 @@ std::uint64_t ticket_of_result(session_state& session, int node)
 bool may_wait_for(const client& client, int node)
 {
     const auto& view = *client.cluster().view;
-    auto& loop = client.home.loop;
+    auto& loop = client.worker.loop;
     return view.is_valid(node) && !view.at(node).may_be_several &&
            client.settings->causal_reads_timeout.count() > 0 &&
            client.cluster().cache->admission(loop.index()).may_wait(loop.now());
@@ -90,7 +90,7 @@ bool is_recent_enough(const causal_reads& causal, const cached_result& cached)
 runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
 {
     auto& cluster = client.cluster();
-    auto& loop = client.home.loop;
+    auto& loop = client.worker.loop;
     const auto until = loop.now() + client.settings->causal_reads_timeout;
     const auto is_pending = [&] {
         const auto newest = cluster.causal.primary();
@@ -108,7 +108,7 @@ runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
 bool send_if_cached(session_state& session, const request_framing& framing,
                     const cacheable_read& read, std::string_view key, std::uint64_t hash)
 {
-    auto& loop = session.home().loop;
+    auto& loop = session.worker().loop;
     const bool is_found =
         session.cluster().cache->results.find(static_cast<std::size_t>(loop.index()), key, hash,
                                               loop.now(), [&](const cached_result& cached) {
@@ -192,7 +192,7 @@ void cached_reads::note_basis()
     if (!basis_) basis_ = std::make_unique<basis>();
     basis_->versions = {session_.client.catalog().altered_at(), all->now()};
     const int node = work.request.read_node;
-    auto& replayed = cluster.cache->replayed_ticket(session_.home().loop.index(), node);
+    auto& replayed = cluster.cache->replayed_ticket(session_.worker().loop.index(), node);
     const auto ticket = all->ticket();
     const bool stays_open =
         only_describes(work.request.items) ||
@@ -232,7 +232,8 @@ std::optional<cacheable_read> cached_reads::begin_lookup(const request_framing& 
     if (read) return read;
     if (!session_.transaction.is_open()) note_basis();
     if (work.request.has_message(executes_select))
-        session_.cluster().cache->count_miss(session_.home().loop.index(), cache_refusal::partial);
+        session_.cluster().cache->count_miss(session_.worker().loop.index(),
+                                             cache_refusal::partial);
     return std::nullopt;
 }
 
@@ -256,7 +257,7 @@ cache_refusal cached_reads::begin_recording(const cacheable_read& read, std::str
         result.snapshot = sample.snapshot;
     }
     result.ticket = ticket_of_result(session_, node);
-    result.made_at = client.home.loop.now();
+    result.made_at = client.worker.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
         auto current_versions = read_table_versions(client, catalog);
         if (!current_versions) return cache_refusal::being_written;
@@ -280,7 +281,7 @@ runtime::task<> cached_reads::wait_for_replay()
 {
     auto& client = session_.client;
     auto& cluster = client.cluster();
-    auto& loop = client.home.loop;
+    auto& loop = client.worker.loop;
     auto& admission = cluster.cache->admission(loop.index());
     auto recorded = std::exchange(recorded_, nullptr);
     const auto ticket = *recorded->awaited_ticket;
@@ -305,16 +306,17 @@ bool cached_reads::answer_from_memory(const request_framing& framing, const requ
 {
     const auto read = begin_lookup(framing);
     if (!read) return false;
-    auto& home = session_.home();
+    auto& worker = session_.worker();
     auto& cache = *session_.cluster().cache;
     const auto key = cache_key_of(session_, *read);
     const auto hash = cache.results.hash_of(key);
     // Under load most queries run only once, and caching them all would cost more than it saves.
-    const bool is_admitted = cache.note_key_seen(home.loop.index(), hash) ||
-                             routing::cache_hint_of(read->sql) == routing::cache_hint::force ||
-                             cache.admission(home.loop.index()).admit_first_run(home.loop.now());
+    const bool is_admitted =
+        cache.note_key_seen(worker.loop.index(), hash) ||
+        routing::cache_hint_of(read->sql) == routing::cache_hint::force ||
+        cache.admission(worker.loop.index()).admit_first_run(worker.loop.now());
     if (!is_admitted && !cache.results.may_have(hash)) {
-        cache.count_miss(home.loop.index(), cache_refusal::none);
+        cache.count_miss(worker.loop.index(), cache_refusal::none);
         return false;
     }
     auto refusal = check_session_cacheable(session_, *read);
@@ -332,7 +334,7 @@ bool cached_reads::answer_from_memory(const request_framing& framing, const requ
             }
         }
     }
-    cache.count_miss(home.loop.index(), refusal);
+    cache.count_miss(worker.loop.index(), refusal);
     return false;
 }
 
@@ -345,7 +347,7 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     auto refusal = check_session_cacheable(session, read);
     if (refusal == cache_refusal::none) {
         const bool is_known = cache->results.find(
-            static_cast<std::size_t>(session.home().loop.index()), cache_key_of(session, read),
+            static_cast<std::size_t>(session.worker().loop.index()), cache_key_of(session, read),
             session.now(), [](const cached_result&) { return true; });
         if (is_known && session.causal.is_cluster_wide())
             return "its result is in the cache, and is used unless a transaction has ended since "
@@ -356,29 +358,30 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     return std::string{routing::text_of(refusal)};
 }
 
-void cached_reads::store(const server_link& link)
+void cached_reads::store(const server_connection& server)
 {
     auto& client = session_.client;
     auto& work = session_.work();
     const auto recorded = std::exchange(recorded_, nullptr);
-    const bool is_storable = recorded && recorded->node() == link.node() &&
-                             !recorded->awaited_ticket && link.cache_version != 0;
+    const bool is_storable = recorded && recorded->node() == server.node() &&
+                             !recorded->awaited_ticket && server.cache_version != 0;
     if (!is_storable || work.progress.has_failed()) return;
     auto& cache = *client.cluster().cache;
     if (recorded->is_too_large())
-        return cache.count_miss(client.home.loop.index(), cache_refusal::too_large);
+        return cache.count_miss(client.worker.loop.index(), cache_refusal::too_large);
     // A result whose tables were written meanwhile would never be served.
     auto result = recorded->finish();
     if (!result || !result->is_valid()) return;
     // After concurrent DDL, the key may refer to a definition that the server no longer had.
     if (client.catalog().altered_at() > work.request.catalog_revision) return;
-    const bool is_standby = link.node() != client.cluster().view->primary;
-    if (!link.plan_age.is_current(client.catalog().name_hidden_at(), is_standby)) return;
+    const bool is_standby = server.node() != client.cluster().view->primary;
+    if (!server.plan_age.is_current(client.catalog().name_hidden_at(), is_standby)) return;
     add_parameter_types(work, *result);
     auto key = recorded->key();
     const std::uint64_t version = client.pool->cache_version;
     if (version == 0 || !cache_key::ends_with(key, version)) return;
-    if (is_standby && client.pool->has_new_configuration() && link.cache_version != version) return;
+    if (is_standby && client.pool->has_new_configuration() && server.cache_version != version)
+        return;
     if (!cache.shared) return cache.results.add(std::move(key), std::move(*result));
     const auto item = hashed_name(key);
     if (result->snapshot != 0) recorded->versions.push_back(std::to_string(result->snapshot));
@@ -423,11 +426,11 @@ runtime::task<> cached_reads::wait_to_record(const request_framing& framing, req
 
 runtime::task<bool> cached_reads::answer_after_describe(const request_framing& framing,
                                                         const request_route& route,
-                                                        const server_link& link)
+                                                        const server_connection& server)
 {
     const bool is_shared = session_.cluster().cache->shared != nullptr;
     // A cached reply must not overtake the description.
-    if (link.ledger.is_settled() && !link.input.is_in_long_message()) {
+    if (server.ledger.is_settled() && !server.input.is_in_long_message()) {
         if (session_.causal.is_cluster_wide()) co_await wait_for_snapshot(session_, framing);
         if (!is_shared && answer_from_memory(framing, route)) co_return true;
         if (is_shared && co_await answer_from_memcached(framing, route)) co_return true;
@@ -498,7 +501,7 @@ task<bool> cached_reads::answer_from_memcached(const request_framing& framing,
         }
         if (!session_.client.is_over()) refusal = co_await try_memcached(framing, route, is_hit);
     }
-    if (!is_hit) session_.cluster().cache->count_miss(session_.home().loop.index(), refusal);
+    if (!is_hit) session_.cluster().cache->count_miss(session_.worker().loop.index(), refusal);
     co_return is_hit;
 }
 

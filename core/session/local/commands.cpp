@@ -34,7 +34,7 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const checko
                                                     protocol::message_buffer& out,
                                                     const census* snapshot)
 {
-    auto& home = client.home;
+    auto& worker = client.worker;
     const auto& statement = work.request.facts->first();
     const bool is_change = statement.kind == statement_kind::pgpool_set ||
                            statement.kind == statement_kind::pgpool_reset;
@@ -43,7 +43,7 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const checko
     const local_commands::question request{
         .statement = statement,
         .settings = *client.settings,
-        .configured = *home.settings,
+        .configured = *worker.settings,
         .changes = client.changed ? client.changed->changes : none,
         .view = client.cluster().view,
         .balanced_node = checkout.balanced_node,
@@ -53,13 +53,13 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const checko
         .database = client.pool->database,
         .login_user = client.login_user(),
         .is_superuser = client.is_superuser && client.pool->login.can_be_superuser(),
-        .reset_queries = [&home] { reset_query_statistics(home.services); }};
-    auto refused = home.services.commands.answer(request, out);
+        .reset_queries = [&worker] { reset_query_statistics(worker.services); }};
+    auto refused = worker.services.commands.answer(request, out);
     if (!is_change) return refused;
     if (client.changed->changes.empty()) {
         client.changed.reset();
     } else if (!refused) {
-        client.changed->refresh(home.settings, true);
+        client.changed->refresh(worker.settings, true);
     }
     client.refresh_settings();  // new idle limits apply at once
     return refused;
@@ -91,17 +91,17 @@ task<> yield_to_other_sessions(client& client)
 task<command_error> collect_for_command(session_state& session, census& snapshot)
 {
     auto& client = session.client;
-    auto& home = session.home();
-    const auto& services = home.services;
+    auto& worker = session.worker();
+    const auto& services = worker.services;
     const auto& command = session.work().request.facts->first();
     if (command.kind == statement_kind::pool_show && !session.cluster().view->is_settled())
         co_await wait_for_node_status(client);
     const auto scope = services.commands.census_for(command);
     if (scope == census_scope::none) co_return std::nullopt;
 
-    const auto wake = [&services, requester = home.loop.index(), id = client.id] {
+    const auto wake = [&services, requester = worker.loop.index(), id = client.id] {
         services.run_on(requester,
-                        [id](session_home& worker) { worker.wake(id, event_session_list); });
+                        [id](worker_context& there) { there.wake(id, event_session_list); });
     };
     const auto collector = start_census(services, wake, scope);
     co_await client.wait_until([&] { return collector->is_complete(); },
@@ -191,7 +191,7 @@ command_error parse_command(session_state& session, const request_message& item)
     if (auto error = describe_command(session, description)) return error;
     session.work().names.make(statement);
     session.record.prepared.add(statement);
-    session.home().replies.parse_complete();
+    session.worker().replies.parse_complete();
     return std::nullopt;
 }
 
@@ -222,13 +222,13 @@ command_error bind_command(session_state& session, const request_message& item)
     auto opened = std::make_shared<command_portal>(description.bytes());
     if (auto error = opened->set_formats(protocol::read_result_formats(*bind))) return error;
     portals.open_command(item.name, item.statement, std::move(opened));
-    session.home().replies.bind_complete();
+    session.worker().replies.bind_complete();
     return std::nullopt;
 }
 
 command_error answer_command_describe(session_state& session, const request_message& item)
 {
-    auto& out = session.home().replies;
+    auto& out = session.worker().replies;
     if (item.names_portal) {
         session.work().portals.find(item.name)->command->describe(out);
         return std::nullopt;
@@ -276,7 +276,7 @@ task<command_error> execute_command(session_state& session, const request_messag
         if (auto error = co_await run_command(session, replies)) co_return error;
         opened->set_result(replies.take());
     }
-    opened->fetch(item.max_rows, session.home().replies);
+    opened->fetch(item.max_rows, session.worker().replies);
     co_return std::nullopt;
 }
 
@@ -312,7 +312,7 @@ task<command_error> answer_command_message(session_state& session, const request
 void answer_locally(session_state& session, const request_framing& framing, const census& snapshot)
 {
     auto& work = session.work();
-    auto& out = session.home().replies;
+    auto& out = session.worker().replies;
     if (framing.type == request_framing::kind::query) {
         drop_unnamed_objects(session.record, work);
         if (session.transaction.status() == 'E') {

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/cache/recording.hpp"
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/session/request/client_stream.hpp"
 #include "core/session/request/session_work.hpp"
@@ -27,9 +27,10 @@ public:
     /// cacheable. Returns an empty task unless that needs a wait. Requires that the cache is on.
     runtime::task<> answer(const request_framing& framing, request_result& result);
     /// The same for the Bind and Execute of a request that has so far only described a statement on
-    /// `link`. Returns true if all messages before the Sync have been answered.
+    /// `server`. Returns true if all messages before the Sync have been answered.
     runtime::task<bool> answer_after_describe(const request_framing& framing,
-                                              const request_route& route, const server_link& link);
+                                              const request_route& route,
+                                              const server_connection& server);
 
     void record(std::span<const std::byte> replies)
     {
@@ -37,8 +38,8 @@ public:
     }
     void stop_recording() { recorded_.reset(); }
     bool is_recording() const { return recorded_ != nullptr; }
-    /// Caches the recorded answer of a completed request, if `link` is to the expected node.
-    void store(const server_link& link);
+    /// Caches the recorded answer of a completed request, if `server` is to the expected node.
+    void store(const server_connection& server);
 
 private:
     /// What a transaction is known to have begun with.

@@ -93,7 +93,7 @@ void note_notified_write(const client& client, std::uint32_t sender)
     if (client.settings->causal_reads == config::causality::off) return;
     const auto ticket = client.cluster().causal.request_for_notification();
     auto* const cache = client.cluster().cache;
-    if (cache && !cache->writers.contains(sender, client.home.loop.now()))
+    if (cache && !cache->writers.contains(sender, client.worker.loop.now()))
         cache->invalidate(client.database(), ticket);
 }
 

@@ -35,32 +35,33 @@ checkout::~checkout()
     release_pool_slots();
 }
 
-void checkout::drop(server_link& link)
+void checkout::drop(server_connection& server)
 {
     // Keep the pool slot, so that the session need not queue again to replace the connection.
-    if (link.slot && unused_slot_node_ < 0 && shares_connections()) {
-        link.slot = {};
-        note_slot(link.node());
+    if (server.slot && unused_slot_node_ < 0 && shares_connections()) {
+        server.slot = {};
+        note_slot(server.node());
     }
-    std::erase_if(links, [&link](const auto& each) { return each.get() == &link; });
+    std::erase_if(connections, [&server](const auto& each) { return each.get() == &server; });
 }
 
 void checkout::close()
 {
     if (rare_) rare_->cancels.clear();
-    links.clear();
+    connections.clear();
 }
 
 bool checkout::has_dead_connection() const
 {
-    return std::ranges::any_of(links, [this](const auto& link) { return is_dead(*link); });
+    return std::ranges::any_of(connections,
+                               [this](const auto& server) { return is_dead(*server); });
 }
 
 /// Returns true if the supposed primary is unexpectedly in recovery. After a crash it may accept
 /// read-only connections before its recovery has ended.
-bool checkout::is_main_in_recovery(const server_link& link) const
+bool checkout::is_main_in_recovery(const server_connection& server) const
 {
-    const auto node = static_cast<std::size_t>(link.node());
+    const auto node = static_cast<std::size_t>(server.node());
     const auto& nodes = cluster_->view->nodes;
     const bool is_expected = client_.settings->backend_clustering_mode !=
                                  config::clustering_mode::streaming_replication ||
@@ -69,21 +70,21 @@ bool checkout::is_main_in_recovery(const server_link& link) const
         return each.first == "in_hot_standby" && each.second == "on";
     };
     return !is_expected &&
-           (link.began_in_recovery || std::ranges::any_of(link.parameters, is_standby));
+           (server.began_in_recovery || std::ranges::any_of(server.parameters, is_standby));
 }
 
 void checkout::note_role(int node, std::string_view parameter, std::string_view value) const
 {
     if (parameter != "in_hot_standby" || value != "off") return;
-    const auto* const server = node_of(*cluster_->view, node);
-    if (server && server->pg_role == ha::node_role::standby) cluster_->request_health_check(node);
+    const auto* const known = node_of(*cluster_->view, node);
+    if (known && known->pg_role == ha::node_role::standby) cluster_->request_health_check(node);
 }
 
 void checkout::log_foreign_settings() const
 {
     constexpr auto interval = std::chrono::minutes{1};
     auto& due = client_.pool->next_names_report;
-    const auto now = client_.home.loop.now();
+    const auto now = client_.worker.loop.now();
     auto before = due.load();
     if (now < before || !due.compare_exchange_strong(before, now + interval)) return;
     client_.write_log(
@@ -97,7 +98,7 @@ void checkout::log_foreign_settings() const
              "If the application accepts an empty string, enable allow_empty_custom_settings."});
 }
 
-task<std::unique_ptr<server_link>> checkout::make_connection(int node)
+task<std::unique_ptr<server_connection>> checkout::make_connection(int node)
 {
     const auto limit = client_.settings->query_wait_timeout;
     const auto until = limit.count() > 0 ? cluster_->loop.now() + limit : clock::time_point::max();
@@ -131,7 +132,7 @@ task<opening> checkout::obtain(int node, bool must_be_unused, bool ignores_custo
 {
     always_assert(!connection_to(node));
     opening outcome;
-    std::unique_ptr<server_link> idle_connection;
+    std::unique_ptr<server_connection> idle_connection;
     if (node == cluster_->view->primary && client_.is_logged_in &&
         !cluster_->links.has_parked(*client_.pool, node)) {
         if (auto successor = cluster_->links.successor_of(*client_.pool))
@@ -152,12 +153,12 @@ task<opening> checkout::obtain(int node, bool must_be_unused, bool ignores_custo
     if (idle_connection && !cluster_->view->is_current(node, idle_connection->node_generation))
         idle_connection.reset();
     if (idle_connection) {
-        auto& link = add_connection(std::move(idle_connection));
-        if (!link.transport.resume(cluster_->loop, client_.events, event_server_in,
-                                   event_server_out)) {
+        auto& server = add_connection(std::move(idle_connection));
+        if (!server.transport.resume(cluster_->loop, client_.events, event_server_in,
+                                     event_server_out)) {
             outcome.what = opening::outcome::ready;
         }
-        note_checked_out(link);
+        note_checked_out(server);
         co_return outcome;
     }
     if (rejects_connections(node)) {
@@ -173,22 +174,22 @@ task<opening> checkout::obtain(int node, bool must_be_unused, bool ignores_custo
         outcome.error = no_room_error(node);
         co_return outcome;
     }
-    auto& link = add_connection(std::move(new_connection));
-    outcome = co_await open(link, {});
-    link.note_leased(cluster_->loop.now());
-    link.note_sharer(client_.began);
-    if (outcome.what == opening::outcome::ready && is_main && is_main_in_recovery(link)) {
+    auto& server = add_connection(std::move(new_connection));
+    outcome = co_await open(server, {});
+    server.note_leased(cluster_->loop.now());
+    server.note_sharer(client_.began);
+    if (outcome.what == opening::outcome::ready && is_main && is_main_in_recovery(server)) {
         outcome.what = opening::outcome::unreachable;
         outcome.error = {.sqlstate = "57P03", .message = "the database system is starting up"};
     }
     if (outcome.what == opening::outcome::ready) {
-        for (const auto& [name, value] : link.parameters) note_role(node, name, value);
+        for (const auto& [name, value] : server.parameters) note_role(node, name, value);
         const bool is_known = outcome.is_proven || !client_.pool->credential;
         if (is_known && node == cluster_->view->primary)
-            cache_startup_parameters(startup_parameters_of(link));
+            cache_startup_parameters(startup_parameters_of(server));
         co_return outcome;
     }
-    drop(link);
+    drop(server);
     if (outcome.what != opening::outcome::abandoned) {
         client_.log(config::message_level::log,
                     fmt::format("failed to create a backend {} connection", node),
@@ -208,34 +209,35 @@ task<> checkout::connect_during_login(bool needs_proof)
     has_primary_slot_ = pool.take_slot(slot_in(primary_budget));
     auto new_connection = has_primary_slot_ ? pool.make(client_.pool, node) : nullptr;
     if (new_connection) {
-        links.push_back(std::move(new_connection));
-        auto& link = *links.back();
-        const auto outcome = co_await open(link, {});
+        connections.push_back(std::move(new_connection));
+        auto& server = *connections.back();
+        const auto outcome = co_await open(server, {});
         const bool is_accepted =
             outcome.what == opening::outcome::ready && (outcome.is_proven || !needs_proof);
-        if (is_accepted && !is_main_in_recovery(link)) co_return;
-        drop(link);
+        if (is_accepted && !is_main_in_recovery(server)) co_return;
+        drop(server);
     }
     release_pool_slots();
 }
 
 /// Returns true, and sets `outcome`, if the client no longer waits for this connection or the
 /// server is down. A hung server sends nothing, so the health check's result decides.
-bool checkout::must_abandon(const server_link& link, opening& outcome) const
+bool checkout::must_abandon(const server_connection& server, opening& outcome) const
 {
     if (client_.is_over() || client_.is_timed_out()) {
         outcome.what = opening::outcome::abandoned;
         return true;
     }
-    if (!is_dead(link) || (!client_.is_logged_in && is_for_logins_only(link.node()))) return false;
+    if (!is_dead(server) || (!client_.is_logged_in && is_for_logins_only(server.node())))
+        return false;
     outcome.what = opening::outcome::unreachable;
     outcome.error.message = "the server is down";
     return true;
 }
 
-task<opening> checkout::open(server_link& link, const challenge_relay& relay)
+task<opening> checkout::open(server_connection& server, const challenge_relay& relay)
 {
-    const auto* const node = node_of(*cluster_->view, link.node());
+    const auto* const node = node_of(*cluster_->view, server.node());
     if (!node || node->addresses.empty()) {
         opening failed;
         failed.error.message = "the host name does not resolve";
@@ -246,27 +248,28 @@ task<opening> checkout::open(server_link& link, const challenge_relay& relay)
     // During login, authentication_timeout is already running and is the shorter limit.
     const bool uses_timer = !client_.has_timeout();
     scoped_timeout timeout{client_};
-    auto outcome = co_await connect_and_log_in(link, relay, limit, uses_timer ? &timeout : nullptr);
-    if (outcome.error.sqlstate == "53300" && !link.residue.has(residue::client_secret) &&
-        co_await close_idle_on_server(link.node())) {
-        link.restart_login();
+    auto outcome =
+        co_await connect_and_log_in(server, relay, limit, uses_timer ? &timeout : nullptr);
+    if (outcome.error.sqlstate == "53300" && !server.residue.has(residue::client_secret) &&
+        co_await close_idle_on_server(server.node())) {
+        server.restart_login();
         outcome = co_await connect_and_log_in(
-            link, relay, limit, uses_timer && !client_.has_timeout() ? &timeout : nullptr);
+            server, relay, limit, uses_timer && !client_.has_timeout() ? &timeout : nullptr);
     }
-    if (link.home() != client_.pool) join_pool(link.home());
+    if (server.owning_pool() != client_.pool) join_pool(server.owning_pool());
     if (uses_timer && client_.is_timed_out()) {
         outcome.what = opening::outcome::unreachable;
         outcome.error.message = "timeout";
     }
     if (outcome.what == opening::outcome::ready && was_waiting) {
-        cluster_->report_connected(link.node());
+        cluster_->report_connected(server.node());
     }
     co_return outcome;
 }
 
 /// `limit` is the connect timeout, or zero for none. `login_timeout`, unless null, is started once
 /// the socket is connected.
-task<opening> checkout::connect_and_log_in(server_link& link, const challenge_relay& relay,
+task<opening> checkout::connect_and_log_in(server_connection& server, const challenge_relay& relay,
                                            std::chrono::milliseconds limit,
                                            scoped_timeout* login_timeout)
 {
@@ -278,7 +281,7 @@ task<opening> checkout::connect_and_log_in(server_link& link, const challenge_re
     const server_dial::listener listener{cluster_->loop, client_.events, event_server_in,
                                          event_server_out};
     const bool relays = relay != nullptr;
-    link_opener opener{*cluster_,         link,           listener, event_login,
+    link_opener opener{*cluster_,         server,         listener, event_login,
                        std::move(packet), client_.user(), relays};
     if (!client_.is_logged_in) opener.open_for_new_session();
     runtime::deadline connect_deadline{client_.events, event_pause};
@@ -294,13 +297,13 @@ task<opening> checkout::connect_and_log_in(server_link& link, const challenge_re
             if (login_timeout) login_timeout->start(server_login_timeout);
         }
         if (reached != step::waits) {
-            if (co_await relay(link, opener.message(), reached == step::prompt_client)) continue;
+            if (co_await relay(server, opener.message(), reached == step::prompt_client)) continue;
             outcome.what = opening::outcome::abandoned;
             co_return outcome;
         }
         client_.note(co_await client_.next_events());
         client_.flush();
-        if (must_abandon(link, outcome)) co_return outcome;
+        if (must_abandon(server, outcome)) co_return outcome;
         if (connect_deadline.has_passed()) {
             outcome.error.message = "timeout";
             co_return outcome;
@@ -311,12 +314,12 @@ task<opening> checkout::connect_and_log_in(server_link& link, const challenge_re
 /// Presents a standby's parameters as the primary's, because the client's writes go to the primary
 /// even if a standby has authenticated it. Drivers recognize a primary by these parameters
 /// (target_session_attrs, targetServerType).
-welcome checkout::startup_parameters_of(const server_link& link) const
+welcome checkout::startup_parameters_of(const server_connection& server) const
 {
-    welcome startup{link.parameters, cluster_->loop.now()};
+    welcome startup{server.parameters, cluster_->loop.now()};
     const auto& view = *cluster_->view;
-    const auto node = static_cast<std::size_t>(link.node());
-    if (is_exclusive || link.node() == view.primary || node >= view.nodes.size()) return startup;
+    const auto node = static_cast<std::size_t>(server.node());
+    if (is_exclusive || server.node() == view.primary || node >= view.nodes.size()) return startup;
     const auto text_of = [](bool is_on) { return is_on ? "on" : "off"; };
     const bool is_primary_known = view.is_valid(view.primary);
     const bool is_read_only = is_primary_known && view.at(view.primary).is_read_only;
@@ -345,20 +348,20 @@ void checkout::cache_startup_parameters(welcome startup)
     cluster_->links.set_welcome(*client_.pool, std::make_shared<welcome>(std::move(startup)));
 }
 
-void checkout::cancel(server_link& link)
+void checkout::cancel(server_connection& server)
 {
-    if (link.backend_pid != 0 && !link.ledger.is_idle()) cancel_now(link);
+    if (server.backend_pid != 0 && !server.ledger.is_idle()) cancel_now(server);
 }
 
-void checkout::cancel_now(server_link& link)
+void checkout::cancel_now(server_connection& server)
 {
     remove_finished_cancels();
-    client_.home.replies.cancel_request(link.backend_pid, link.cancel_secret);
-    std::string request{protocol::as_text(client_.home.replies.bytes())};
-    client_.home.replies.clear();
-    ++link.cancels_under_way;
+    client_.worker.replies.cancel_request(server.backend_pid, server.cancel_secret);
+    std::string request{protocol::as_text(client_.worker.replies.bytes())};
+    client_.worker.replies.clear();
+    ++server.cancels_under_way;
     // Look the connection up again, because it may be closed before the cancel request completes.
-    auto done = [this, node = link.node(), pid = link.backend_pid](bool may_arrive_late) {
+    auto done = [this, node = server.node(), pid = server.backend_pid](bool may_arrive_late) {
         if (auto* const current = connection_to(node); current && current->backend_pid == pid) {
             --current->cancels_under_way;
             if (may_arrive_late) current->residue.add(residue::late_cancel);
@@ -366,7 +369,7 @@ void checkout::cancel_now(server_link& link)
         client_.events.raise(event_cancel_sent);
     };
     auto& cancels = rare().cancels;
-    cancels.push_front(std::make_unique<cancel_sender>(cluster_->loop, cluster_->place_of(link),
+    cancels.push_front(std::make_unique<cancel_sender>(cluster_->loop, cluster_->place_of(server),
                                                        std::move(request), std::move(done)));
     cancels.front()->start();
 }

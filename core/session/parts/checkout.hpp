@@ -4,7 +4,7 @@
 #include "core/links/cancel_sender.hpp"
 #include "core/links/link_opening.hpp"
 #include "core/links/link_pool.hpp"
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/sequence_values.hpp"
@@ -68,9 +68,9 @@ private:
     bool is_pending_ = false;
 };
 
-/// Holds a session's pool slots and server connections (`links`), and obtains more. A pool slot is
-/// the right to hold one server connection. The primary's slot belongs to the session, and a
-/// standby's slot to the connection.
+/// Holds a session's pool slots and server connections (`connections`), and obtains more. A pool
+/// slot is the right to hold one server connection. The primary's slot belongs to the session, and
+/// a standby's slot to the connection.
 ///
 /// Invariants:
 /// - A session has at most one connection to each node, and takes the slot before the connection.
@@ -98,11 +98,12 @@ public:
         cluster_ = &selected;
     }
 
-    // Pool slots: checkout_pool_slot.cpp and checkout_queue.cpp
+    // Pool slots: checkout_slots.cpp
     bool has_primary_slot() const { return has_primary_slot_; }
     bool has_slot() const
     {
-        return has_primary_slot_ || unused_slot_node_ >= 0 || (!links.empty() && !has_extra_slot_);
+        return has_primary_slot_ || unused_slot_node_ >= 0 ||
+               (!connections.empty() && !has_extra_slot_);
     }
     /// Returns the ID of the pool slot budget (the primary's or a standby's) that a connection to
     /// `node` counts against. Node -1 means the next primary.
@@ -122,15 +123,15 @@ public:
     bool has_waiting_clients() const
     {
         return (has_primary_slot_ && is_slot_contended()) ||
-               std::ranges::any_of(links, [](const auto& link) {
-                   return link->slot && link->slot.account->is_contended();
+               std::ranges::any_of(connections, [](const auto& server) {
+                   return server->slot && server->slot.account->is_contended();
                });
     }
     /// `missed`: canceled, timed out, or the session is over. `refused`: the queue is full.
     /// `withdrawn`, only for a standby: it is down, or the primary has changed.
     enum class pool_slot_outcome : std::uint8_t { taken, missed, refused, withdrawn };
-    /// Waits for a pool slot in the budget `server`, in order of arrival.
-    runtime::task<pool_slot_outcome> wait_for_pool_slot(int server, bool may_notify,
+    /// Waits for a pool slot in `budget`, in order of arrival.
+    runtime::task<pool_slot_outcome> wait_for_pool_slot(int budget, bool may_notify,
                                                         bool is_unauthenticated = false);
     runtime::task<pool_slot_outcome> take_primary_slot(bool may_notify,
                                                        bool is_unauthenticated = false)
@@ -148,8 +149,8 @@ public:
     void take_extra_slot();
     bool has_extra_slot() const { return has_extra_slot_; }
     /// Takes a connection and its pool slot that a session of this worker and pool has released.
-    /// The session must have no slot in the budget `server`.
-    bool take_idle(int server);
+    /// The session must have no slot in `budget`.
+    bool take_idle(int budget);
     /// Releases all pool slots that no connection owns.
     void release_pool_slots();
     /// Releases the pool slots that the session does not need.
@@ -165,7 +166,7 @@ public:
     const clock::time_point* waits_since() const { return waiting_ ? &waiting_->since : nullptr; }
 
     // Server connections: checkout.cpp
-    link_list links;
+    connection_list connections;
     /// The client has authenticated to one server, and can use only that connection.
     bool is_exclusive = false;
     int balanced_node = -1;  ///< The session's load balance node, or -1.
@@ -177,27 +178,27 @@ public:
     {
         return client_.mode != config::pool_mode::session && !is_exclusive;
     }
-    server_link* connection_to(int node) const
+    server_connection* connection_to(int node) const
     {
-        for (const auto& link : links) {
-            if (link->node() == node) return link.get();
+        for (const auto& server : connections) {
+            if (server->node() == node) return server.get();
         }
         return nullptr;
     }
     /// Returns the node that the session's writes go to, or -1.
     int main_node() const
     {
-        if (is_exclusive) return links.empty() ? -1 : links.front()->node();
+        if (is_exclusive) return connections.empty() ? -1 : connections.front()->node();
         return transaction_.main_node(cluster_->view->primary);
     }
-    server_link* main_connection() const { return connection_to(main_node()); }
-    void drop(server_link& link);
+    server_connection* main_connection() const { return connection_to(main_node()); }
+    void drop(server_connection& server);
     /// Closes the remaining connections and cancel requests.
     void close();
     /// Creates a server connection that is not yet open. Waits while the node's limit is filled by
     /// connections that have no pool slot in its budget, as after a failover. Returns null if the
     /// wait fails, or at once if the session has a fallback.
-    runtime::task<std::unique_ptr<server_link>> make_connection(int node);
+    runtime::task<std::unique_ptr<server_connection>> make_connection(int node);
     /// Gets an idle or new connection to a node that the session has none to.
     /// `ignores_custom_settings` means that the current request cannot reveal which custom settings
     /// the server knows.
@@ -207,26 +208,26 @@ public:
     runtime::task<> connect_during_login(bool needs_proof);
     /// Relays a server's challenge and the client's answer. Returns false if the login is over.
     using challenge_relay = std::function<runtime::task<bool>(
-        server_link& link, std::span<const std::byte> challenge, bool wants_answer)>;
+        server_connection& server, std::span<const std::byte> challenge, bool wants_answer)>;
     /// Connects and logs in.
-    runtime::task<opening> open(server_link& link, const challenge_relay& relay);
-    /// Sends a cancel request for the statement that runs on `link`.
-    void cancel(server_link& link);
+    runtime::task<opening> open(server_connection& server, const challenge_relay& relay);
+    /// Sends a cancel request for the statement that runs on `server`.
+    void cancel(server_connection& server);
     /// Sends a cancel request even if no reply is outstanding.
-    void cancel_now(server_link& link);
-    /// Waits until the cancel requests for `link` have reached its server.
-    runtime::task<wait_result> wait_for_cancels(const server_link& link,
+    void cancel_now(server_connection& server);
+    /// Waits until the cancel requests for `server` have reached its server.
+    runtime::task<wait_result> wait_for_cancels(const server_connection& server,
                                                 interruption ends_at = interruption::none)
     {
-        return client_.wait_until([&link] { return link.cancels_under_way == 0; },
+        return client_.wait_until([&server] { return server.cancels_under_way == 0; },
                                   {.ends_at = ends_at});
     }
     /// Drops the cancel requests that have completed.
     void remove_finished_cancels();
     /// Returns true if the control plane sees the server as down, or a reload has removed it.
-    bool is_dead(const server_link& link) const
+    bool is_dead(const server_connection& server) const
     {
-        return !cluster_->view->is_valid(link.node(), link.node_generation);
+        return !cluster_->view->is_valid(server.node(), server.node_generation);
     }
     bool has_dead_connection() const;
     /// Inspects a ParameterStatus. A standby that reports its promotion is probed at once.
@@ -234,24 +235,24 @@ public:
     /// Returns true if a connection has input or unsent output, or its node's status has changed.
     bool has_server_events() const
     {
-        return std::ranges::any_of(links, [this](const auto& link) {
-            return link->transport.is_readable() || !link->output.is_empty() ||
-                   !cluster_->view->is_current(link->node(), link->node_generation) ||
-                   rejects_connections(link->node());
+        return std::ranges::any_of(connections, [this](const auto& server) {
+            return server->transport.is_readable() || !server->output.is_empty() ||
+                   !cluster_->view->is_current(server->node(), server->node_generation) ||
+                   rejects_connections(server->node());
         });
     }
     /// Returns true if a message to the client is incomplete, so that nothing else may be sent.
     bool has_partial_reply() const
     {
-        return std::ranges::any_of(links,
-                                   [](const auto& link) { return link->input.is_forwarding(); });
+        return std::ranges::any_of(
+            connections, [](const auto& server) { return server->input.is_forwarding(); });
     }
     /// Returns a server's startup parameters as the client is to receive them.
-    welcome startup_parameters_of(const server_link& link) const;
+    welcome startup_parameters_of(const server_connection& server) const;
     /// Caches the startup parameters of a successful login for the pool's next clients.
     void cache_startup_parameters(welcome startup);
 
-    // Nodes: checkout_nodes.cpp
+    // Nodes: checkout.cpp
     /// Avoids an unreachable node until the cluster's state changes.
     void avoid(int node);
     bool avoids(int node) const
@@ -286,7 +287,10 @@ public:
 
     /// Returns true if PAUSE blocks the session. A session that holds connections continues, and
     /// PAUSE waits for it.
-    bool is_blocked_by_pause() const { return cluster_->paused && links.empty() && is_paused(); }
+    bool is_blocked_by_pause() const
+    {
+        return cluster_->paused && connections.empty() && is_paused();
+    }
     runtime::task<> wait_for_resume();
     /// Returns when PAUSE began to block the session, or the clock's epoch.
     clock::time_point paused_since() const
@@ -322,25 +326,26 @@ private:
     }
 
     void send_wait_notice();
-    pool_slot slot_in(int server) const;
-    bool take_slot_now(int server);
-    void note_slot(int server);
+    pool_slot slot_in(int budget) const;
+    bool take_slot_now(int budget);
+    void note_slot(int budget);
     void return_standby_slot();
-    server_link& add_connection(std::unique_ptr<server_link> link);
-    bool join_queue(int server, bool is_unauthenticated, bool is_brief);
+    server_connection& add_connection(std::unique_ptr<server_connection> server);
+    bool join_queue(int budget, bool is_unauthenticated, bool is_brief);
     pool_slot_outcome leave_queue();
     void count_wait();
     bool is_paused() const;
     bool may_take_idle(int node) const;
-    void adopt_connection(std::unique_ptr<server_link> link);
-    void note_checked_out(server_link& link);
+    void adopt_connection(std::unique_ptr<server_connection> server);
+    void note_checked_out(server_connection& server);
     void join_pool(std::shared_ptr<pool> other);
-    runtime::task<opening> connect_and_log_in(server_link& link, const challenge_relay& relay,
+    runtime::task<opening> connect_and_log_in(server_connection& server,
+                                              const challenge_relay& relay,
                                               std::chrono::milliseconds limit,
                                               scoped_timeout* login_timeout);
     runtime::task<bool> close_idle_on_server(int node);
-    bool must_abandon(const server_link& link, opening& outcome) const;
-    bool is_main_in_recovery(const server_link& link) const;
+    bool must_abandon(const server_connection& server, opening& outcome) const;
+    bool is_main_in_recovery(const server_connection& server) const;
 
     client& client_;
     cluster_context* cluster_ = nullptr;  // copied from the client to save a memory load

@@ -59,81 +59,81 @@ void log_pinned_pool(const client& client, reached_slot_limit limit)
 }  // namespace
 
 /// Updates the recorded state of a pooled connection that the session has just checked out.
-void checkout::note_checked_out(server_link& link)
+void checkout::note_checked_out(server_connection& server)
 {
-    link.note_leased(cluster_->loop.now());
-    link.note_sharer(client_.began);
+    server.note_leased(cluster_->loop.now());
+    server.note_sharer(client_.began);
     bool needs_reset =
-        link.notice_catalog_change() && client_.catalog().take_outdated(link.judged_names);
-    if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
-        link.previous_holder_left = link.returned_at;
-        link.residue.change_client();
-        needs_reset |= link.residue.remove(residue::foreign_settings);
-    } else if (link.last_holder == client_.identity()) {
-        sequences.note_return(link);
+        server.notice_catalog_change() && client_.catalog().take_outdated(server.judged_names);
+    if (server.last_holder != client_.identity() && server.last_holder != session_key{}) {
+        server.previous_holder_left = server.returned_at;
+        server.residue.change_client();
+        needs_reset |= server.residue.remove(residue::foreign_settings);
+    } else if (server.last_holder == client_.identity()) {
+        sequences.note_return(server);
     }
     if (needs_reset) [[unlikely]]
-        link.settings = session_settings::with_unknown(link.settings);
+        server.settings = session_settings::with_unknown(server.settings);
     // Usually the connection already has the session's settings, and needs no replay.
-    if (link.settings_version != server_link::unknown_version || !record_.settings.is_certain() ||
-        link.residue.has(residue::foreign_plans)) {
+    if (server.settings_version != server_connection::unknown_version ||
+        !record_.settings.is_certain() || server.residue.has(residue::foreign_plans)) {
         return;
     }
-    if (session_settings::are_equal(link.settings, record_.settings.link_settings()))
-        link.settings_version = record_.settings.version();
+    if (session_settings::are_equal(server.settings, record_.settings.link_settings()))
+        server.settings_version = record_.settings.version();
 }
 
-pool_slot checkout::slot_in(int server) const
+pool_slot checkout::slot_in(int budget) const
 {
-    return {&cluster_->links.account_of(*client_.pool, server), cluster_->loop.index()};
+    return {&cluster_->links.account_of(*client_.pool, budget), cluster_->loop.index()};
 }
 
-void checkout::note_slot(int server)
+void checkout::note_slot(int budget)
 {
-    always_assert(server == primary_budget ? !has_primary_slot_ : unused_slot_node_ < 0);
-    if (server == primary_budget)
+    always_assert(budget == primary_budget ? !has_primary_slot_ : unused_slot_node_ < 0);
+    if (budget == primary_budget)
         has_primary_slot_ = true;
     else
-        unused_slot_node_ = static_cast<std::int16_t>(server);
+        unused_slot_node_ = static_cast<std::int16_t>(budget);
 }
 
-server_link& checkout::add_connection(std::unique_ptr<server_link> link)
+server_connection& checkout::add_connection(std::unique_ptr<server_connection> server)
 {
-    if (unused_slot_node_ == link->node() && !link->slot)
-        link->slot = slot_in(std::exchange(unused_slot_node_, -1));
-    if (links.capacity() == 0) links = cluster_->idle.borrow_list();
-    return *links.emplace_back(std::move(link));
+    if (unused_slot_node_ == server->node() && !server->slot)
+        server->slot = slot_in(std::exchange(unused_slot_node_, -1));
+    if (connections.capacity() == 0) connections = cluster_->idle.borrow_list();
+    return *connections.emplace_back(std::move(server));
 }
 
 /// Takes a connection and its pool slot that another session of this worker and pool has released.
 /// Its socket is still registered with the event loop.
-void checkout::adopt_connection(std::unique_ptr<server_link> link)
+void checkout::adopt_connection(std::unique_ptr<server_connection> server)
 {
-    if (link->slot.account->server() == primary_budget) {
-        link->slot = {};
+    if (server->slot.account->server() == primary_budget) {
+        server->slot = {};
         note_slot(primary_budget);
     }
     // The session already has a connection to this node if its standby has been promoted.
-    if (connection_to(link->node())) [[unlikely]]
-        return cluster_->links.put(std::move(link), cluster_->loop.now());
-    link->transport.watch_for(client_.events, event_server_in, event_server_out);
-    note_checked_out(add_connection(std::move(link)));
+    if (connection_to(server->node())) [[unlikely]]
+        return cluster_->links.put(std::move(server), cluster_->loop.now());
+    server->transport.watch_for(client_.events, event_server_in, event_server_out);
+    note_checked_out(add_connection(std::move(server)));
 }
 
-bool checkout::take_idle(int server)
+bool checkout::take_idle(int budget)
 {
     auto& idle = cluster_->idle;
     // The connection reserved for currval() is held during reads on a standby too, or it could be
     // lost meanwhile.
     if (sequences.has_reservation() && !has_primary_slot_ && transaction_.status() == 'I') {
         if (auto kept = sequences.take_reserved()) adopt_connection(std::move(kept));
-        if (has_primary_slot_ && server == primary_budget) return true;
+        if (has_primary_slot_ && budget == primary_budget) return true;
     }
-    std::unique_ptr<server_link> found;
+    std::unique_ptr<server_connection> found;
     if (prefers_last_connections_) [[unlikely]]
-        found = idle.take_last_of(*client_.pool, server, client_.identity());
+        found = idle.take_last_of(*client_.pool, budget, client_.identity());
     if (!found)
-        found = idle.take(*client_.pool, server,
+        found = idle.take(*client_.pool, budget,
                           {.settings = record_.settings.link_settings(),
                            .application_name = client_.application_name(),
                            .known = record_.custom_names});
@@ -142,18 +142,18 @@ bool checkout::take_idle(int server)
     return true;
 }
 
-bool checkout::take_slot_now(int server)
+bool checkout::take_slot_now(int budget)
 {
-    if (server == primary_budget ? has_primary_slot_ : unused_slot_node_ == server) return true;
+    if (budget == primary_budget ? has_primary_slot_ : unused_slot_node_ == budget) return true;
     return_standby_slot();
-    if (shares_connections() && client_.is_logged_in && take_idle(server)) return true;
-    const auto slot = slot_in(server);
+    if (shares_connections() && client_.is_logged_in && take_idle(budget)) return true;
+    const auto slot = slot_in(budget);
     if (slot.account->is_contended()) return false;
     // Free a pool slot by releasing this worker's idle connections, whichever pool they belong to.
     for (const budget_limit* exhausted = nullptr; !cluster_->links.take_slot(slot, &exhausted);) {
         if (!cluster_->idle.release_oldest(exhausted)) return false;
     }
-    note_slot(server);
+    note_slot(budget);
     return true;
 }
 
@@ -166,7 +166,7 @@ void checkout::return_standby_slot()
 void checkout::release_unused_pool_slots()
 {
     return_standby_slot();
-    if (has_primary_slot_ && links.empty() && shares_connections() && !transaction_.is_open())
+    if (has_primary_slot_ && connections.empty() && shares_connections() && !transaction_.is_open())
         release_pool_slots();
 }
 
@@ -189,16 +189,16 @@ void checkout::release_pool_slots()
 
 void checkout::keep_or_release_login_connection()
 {
-    const bool is_own =
-        is_exclusive || (!links.empty() && links.back()->residue.has(residue::login_trigger));
+    const bool is_own = is_exclusive || (!connections.empty() &&
+                                         connections.back()->residue.has(residue::login_trigger));
     if (has_extra_slot_ || (!is_own && client_.settings->connection_cache)) {
-        for (auto& link : std::exchange(links, {}))
-            cluster_->links.put(std::move(link), cluster_->loop.now());
+        for (auto& server : std::exchange(connections, {}))
+            cluster_->links.put(std::move(server), cluster_->loop.now());
         release_pool_slots();
     }
-    if (links.empty()) return;
-    links.back()->note_leased(cluster_->loop.now());
-    links.back()->note_sharer(client_.began);
+    if (connections.empty()) return;
+    connections.back()->note_leased(cluster_->loop.now());
+    connections.back()->note_sharer(client_.began);
 }
 
 void checkout::take_extra_slot()
@@ -211,21 +211,22 @@ void checkout::take_extra_slot()
 
 void checkout::release_connections()
 {
-    const auto reserved_for = sequences.note_release(links, !cluster_->paused || !is_paused());
+    const auto reserved_for =
+        sequences.note_release(connections, !cluster_->paused || !is_paused());
     const int primary = cluster_->view->primary;
     // The primary's connection is released last, so that the next transaction finds the standby's
     // pool slot free.
-    std::unique_ptr<server_link> main;
-    for (auto& link : links) {
-        if (link->slot && link->node() != primary)
-            cluster_->idle.put(std::move(link));
-        else if (!link->slot && has_primary_slot_ && link->node() == primary)
-            main = std::move(link);
+    std::unique_ptr<server_connection> main;
+    for (auto& server : connections) {
+        if (server->slot && server->node() != primary)
+            cluster_->idle.put(std::move(server));
+        else if (!server->slot && has_primary_slot_ && server->node() == primary)
+            main = std::move(server);
         else  // its server has changed roles
-            cluster_->links.put(std::move(link), cluster_->loop.now());
+            cluster_->links.put(std::move(server), cluster_->loop.now());
     }
-    links.clear();
-    cluster_->idle.return_list(std::exchange(links, {}));
+    connections.clear();
+    cluster_->idle.return_list(std::exchange(connections, {}));
     if (main) {
         has_primary_slot_ = false;
         main->slot = slot_in(primary_budget);
@@ -256,11 +257,11 @@ void checkout::send_wait_notice()
 
 /// Returns false if the pool slot was granted or refused at once. Either way leave_queue() must
 /// follow.
-bool checkout::join_queue(int server, bool is_unauthenticated, bool is_brief)
+bool checkout::join_queue(int budget, bool is_unauthenticated, bool is_brief)
 {
     waiting_ = std::make_unique<waiting_session>();
     waiting_->of = client_.pool;
-    waiting_->slot = slot_in(server);
+    waiting_->slot = slot_in(budget);
     waiting_->since = cluster_->loop.now();
     waiting_->is_unauthenticated = is_unauthenticated;
     waiting_->is_brief = is_brief;
@@ -269,7 +270,7 @@ bool checkout::join_queue(int server, bool is_unauthenticated, bool is_brief)
     // the session leaves the queue before it ends.
     waiting_->wake = [this](bool is_same_worker) {
         if (is_same_worker) return client_.events.raise(event_pool_slot);
-        cluster_->loop.post([&owner = client_.home, session = client_.id] {
+        cluster_->loop.post([&owner = client_.worker, session = client_.id] {
             owner.wake(session, event_pool_slot);
         });
     };
@@ -294,18 +295,18 @@ checkout::pool_slot_outcome checkout::leave_queue()
 void checkout::count_wait()
 {
     const auto waited = cluster_->loop.now() - waiting_->since;
-    client_.home.figures.slot_waits.add(waited);
+    client_.worker.figures.slot_waits.add(waited);
     if (!client_.figures) return;
     client_.figures->wait_time.add(static_cast<std::uint64_t>(
         std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
 }
 
-task<checkout::pool_slot_outcome> checkout::wait_for_pool_slot(int server, bool may_notify,
+task<checkout::pool_slot_outcome> checkout::wait_for_pool_slot(int budget, bool may_notify,
                                                                bool is_unauthenticated)
 {
-    if (is_unauthenticated ? has_primary_slot_ : take_slot_now(server))
+    if (is_unauthenticated ? has_primary_slot_ : take_slot_now(budget))
         co_return pool_slot_outcome::taken;
-    if (!join_queue(server, is_unauthenticated, false)) co_return leave_queue();
+    if (!join_queue(budget, is_unauthenticated, false)) co_return leave_queue();
     runtime::deadline pause{client_.events, event_pause};
     scoped_timeout timeout{client_};
     if (may_notify) {
@@ -318,10 +319,10 @@ task<checkout::pool_slot_outcome> checkout::wait_for_pool_slot(int server, bool 
         }
         timeout.start(client_.settings->query_wait_timeout);
     }
-    const auto is_withdrawn = [this, server, primary = cluster_->view->primary] {
+    const auto is_withdrawn = [this, budget, primary = cluster_->view->primary] {
         const auto& view = *cluster_->view;
-        return server != primary_budget &&
-               (view.primary != primary || !view.is_valid(server) || view.leaving == server);
+        return budget != primary_budget &&
+               (view.primary != primary || !view.is_valid(budget) || view.leaving == budget);
     };
     bool is_decided = false;
     const auto has_ended = [&](std::uint32_t events) {
@@ -334,7 +335,7 @@ task<checkout::pool_slot_outcome> checkout::wait_for_pool_slot(int server, bool 
         return is_decided || is_withdrawn();
     };
     co_await client_.wait_until(
-        has_ended, {.ends_at = interruption::cancel, .watches_view = server != primary_budget});
+        has_ended, {.ends_at = interruption::cancel, .watches_view = budget != primary_budget});
     count_wait();
     const auto outcome = leave_queue();
     // If the client has just disconnected, the session ends and passes the pool slot to the next
@@ -352,7 +353,7 @@ task<bool> checkout::try_standby_slot(int node, clock::duration max_wait)
         if (max_wait > clock::duration{}) cluster_->loop.arm(pause, max_wait);
         const auto answered = std::make_shared<std::atomic<std::size_t>>(0);
         const auto recall_count = cluster_->links.recall_for(
-            *waiting_, [answered, &owner = client_.home, session = client_.id] {
+            *waiting_, [answered, &owner = client_.worker, session = client_.id] {
                 ++*answered;
                 owner.loop.post([&owner, session] { owner.wake(session, event_pool_slot); });
             });

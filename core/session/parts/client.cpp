@@ -11,20 +11,20 @@
 
 namespace pgtorii::core {
 
-client::client(session_home& worker, std::uint64_t number, runtime::descriptor accepted,
+client::client(worker_context& context, std::uint64_t number, runtime::descriptor accepted,
                std::string host, int port)
-    : home(worker),
-      events(worker.loop.ready()),
+    : worker(context),
+      events(context.loop.ready()),
 
-      input(worker.loop),
+      input(context.loop),
       id(number),
       peer_host(std::move(host)),
       peer_port(port),
-      settings(worker.settings),
+      settings(context.settings),
       timeout_(events, event_deadline)
 {
     const auto failure =
-        socket.open(home.loop, std::move(accepted), events, event_client_in, event_client_out);
+        socket.open(worker.loop, std::move(accepted), events, event_client_in, event_client_out);
     if (failure) is_gone = true;
     session_count(activity_).add();
 }
@@ -36,7 +36,7 @@ client::~client()
 
 session_key client::identity() const
 {
-    return {.worker = home.loop.index(), .session = id};
+    return {.worker = worker.loop.index(), .session = id};
 }
 
 const rules_ptr& client::rules() const
@@ -83,16 +83,17 @@ void client::note_parameter(std::string_view name, std::string_view value)
 void client::refresh_settings()
 {
     if (!changed) {
-        if (settings != home.settings) settings = home.settings;
+        if (settings != worker.settings) settings = worker.settings;
         return;
     }
-    changed->refresh(home.settings);
+    changed->refresh(worker.settings);
     settings = changed->values();
 }
 
 void client::begin_statistics()
 {
-    auto& pool_statistics = home.services.figures.of_pool(database(), user(), home.loop.index());
+    auto& pool_statistics =
+        worker.services.figures.of_pool(database(), user(), worker.loop.index());
     session_count(activity_).take();
     figures = &pool_statistics;
     session_count(activity_).add();
@@ -105,7 +106,7 @@ void client::note_activity(session_activity activity)
     session_count(std::exchange(activity_, activity)).take();
     session_count(activity).add();
     if (activity != session_activity::serving)
-        state_since = home.loop.now();  // see begin_request()
+        state_since = worker.loop.now();  // see begin_request()
 }
 
 void client::note(std::uint32_t event_bits)
@@ -206,14 +207,14 @@ void client::send(std::span<const std::byte> bytes)
 
 void client::send_replies()
 {
-    send(home.replies.bytes());
-    home.replies.clear();
+    send(worker.replies.bytes());
+    worker.replies.clear();
 }
 
 void client::add_error(const protocol::pg_error& error)
 {
     note_error(error.sqlstate);
-    home.replies.error_response(error);
+    worker.replies.error_response(error);
 }
 
 void client::send_error(const protocol::pg_error& error)
@@ -251,10 +252,10 @@ void client::refuse_message(protocol::frame_header header)
 
 void idle_time::start(bool is_open)
 {
-    since_ = client_.home.loop.now();
+    since_ = client_.worker.loop.now();
     const auto limit = idle_limit_of(*client_.settings, is_open);
     if (limit.what == idle_limit::kind::none) return;
-    client_.home.loop.arm(client_.timeout_, limit.length);
+    client_.worker.loop.arm(client_.timeout_, limit.length);
     client_.is_idle_limit_ = true;
 }
 

@@ -5,7 +5,7 @@
 #include "core/base/session_key.hpp"
 #include "core/links/link_pool.hpp"
 #include "core/links/pending_output.hpp"
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/runtime/log/log.hpp"
 #include "core/runtime/loop/deadlines.hpp"
 #include "core/runtime/loop/event_set.hpp"
@@ -67,19 +67,19 @@ enum class client_slot : std::uint8_t {
 /// session's worker may use it. Small members are grouped to keep an idle client small.
 ///
 /// Invariants:
-/// - home.replies is empty whenever a session waits.
+/// - worker.replies is empty whenever a session waits.
 /// - A notice raised in the middle of a server's message waits for the end of that message.
 /// - Nothing is sent to or read from a client that is gone.
 class client {
 public:
-    client(session_home& worker, std::uint64_t number, runtime::descriptor accepted,
+    client(worker_context& context, std::uint64_t number, runtime::descriptor accepted,
            std::string host, int port);
     ~client();
     client(const client&) = delete;
     client& operator=(const client&) = delete;
 
     /// The context of the worker thread that serves this client.
-    session_home& home;
+    worker_context& worker;
     /// Returns the cluster that the startup message has selected. Requires select_cluster().
     cluster_context& cluster() const { return *cluster_; }
     /// Returns the catalog of the client's database.
@@ -201,7 +201,7 @@ public:
     runtime::event_set& next_events()
     {
         // Other sessions run meanwhile, and would send these bytes to their own clients.
-        always_assert(home.replies.is_empty());
+        always_assert(worker.replies.is_empty());
         return events;
     }
     /// Records the events that every wait must handle. Reads from the client while there is room,
@@ -240,7 +240,7 @@ public:
     /// Keeps all that is sent in `output` until the next flush(), to save system calls.
     void batch_output() { is_batching_ = true; }
     void send(std::span<const std::byte> bytes);
-    /// Sends the messages that were built in the worker's scratch buffer, `home.replies`, and
+    /// Sends the messages that were built in the worker's scratch buffer, `worker.replies`, and
     /// clears it.
     void send_replies();
     /// Builds an ErrorResponse, which the next send_replies() sends.
@@ -260,7 +260,7 @@ public:
     {
         wants_cancel = false;  // ignore a late cancel request for the previous statement
         sqlstate_.front() = 0;
-        state_since = home.loop.now();
+        state_since = worker.loop.now();
         refresh_settings();  // a reload takes effect between requests
     }
     /// Sends a FATAL error, after which the session ends.
@@ -336,7 +336,7 @@ private:
     relaxed_counter& session_count(session_activity activity) const
     {
         return (figures ? figures->sessions
-                        : home.figures.sessions)[static_cast<std::size_t>(activity)];
+                        : worker.figures.sessions)[static_cast<std::size_t>(activity)];
     }
     bool wants_notice(config::message_level level) const;
     void log_messages(std::span<const std::byte> bytes);
@@ -362,7 +362,7 @@ runtime::task<wait_result> client::wait_until(Condition is_met, wait_options opt
 {
     runtime::deadline limit{events, event_pause};
     runtime::deadline poll{events, event_pause};
-    if (options.limit) home.loop.arm(limit, *options.limit);
+    if (options.limit) worker.loop.arm(limit, *options.limit);
     for (std::uint32_t event_bits = 0;;) {
         if constexpr (std::invocable<Condition, std::uint32_t>) {
             if (is_met(event_bits)) co_return wait_result::done;
@@ -371,7 +371,7 @@ runtime::task<wait_result> client::wait_until(Condition is_met, wait_options opt
         }
         if (const auto cause = find_interruption(options.ends_at)) co_return *cause;
         if (limit.has_passed()) co_return wait_result::timed_out;
-        if (options.poll_period && !poll.is_armed()) home.loop.arm(poll, *options.poll_period);
+        if (options.poll_period && !poll.is_armed()) worker.loop.arm(poll, *options.poll_period);
         is_watching_view_ = options.watches_view;
         event_bits = co_await next_events();
         is_watching_view_ = false;
@@ -394,7 +394,7 @@ public:
     void start(clock::duration limit)
     {
         if (limit == clock::duration::zero()) return;
-        client_.home.loop.arm(client_.timeout_, limit);
+        client_.worker.loop.arm(client_.timeout_, limit);
         client_.is_idle_limit_ = false;
         is_started_ = true;
     }

@@ -44,7 +44,7 @@ private:
 /// time it takes. Home worker only.
 class input_buffer {
 public:
-    explicit input_buffer(runtime::worker& home) : home_(home) {}
+    explicit input_buffer(runtime::worker& worker) : worker_(worker) {}
     ~input_buffer() { give_back(); }
     input_buffer(const input_buffer&) = delete;
     input_buffer& operator=(const input_buffer&) = delete;
@@ -61,7 +61,7 @@ public:
     {
         if (begin_ == end_) begin_ = end_ = 0;
         if (capacity_ == 0 && wanted <= runtime::worker::buffer_bytes) {
-            data_ = home_.borrow_buffer();
+            data_ = worker_.borrow_buffer();
             capacity_ = runtime::worker::buffer_bytes;
         } else if (wanted > capacity_) {
             grow(wanted);
@@ -112,13 +112,13 @@ private:
             data_.reset();
             request_memory::release(capacity_);
         } else {
-            home_.return_buffer(std::move(data_));
+            worker_.return_buffer(std::move(data_));
         }
         begin_ = end_ = capacity_ = 0;
         is_own_ = false;
     }
 
-    runtime::worker& home_;
+    runtime::worker& worker_;
     std::unique_ptr<std::byte[]> data_;  // null: there is none
     // No message is longer than 1 GB.
     std::uint32_t capacity_ = 0;

@@ -17,7 +17,7 @@ constexpr std::string_view internal_name = "pgtorii: internal statement";
 
 internal_messages& internal_messages::expect(expected_kind kind, std::uint32_t tag)
 {
-    link_.ledger.expect(kind, tag, consumer_);
+    server_.ledger.expect(kind, tag, consumer_);
     return *this;
 }
 
@@ -25,7 +25,7 @@ internal_messages& internal_messages::query(std::string_view sql)
 {
     always_assert(out_.is_empty());
     out_.query(sql);
-    link_.statements.erase(std::string{});
+    server_.statements.erase(std::string{});
     return expect(expected_kind::query);
 }
 
@@ -101,7 +101,7 @@ internal_messages& internal_messages::run_each(std::span<const std::string> stat
 internal_messages& internal_messages::run_prepared(const std::string& name, std::string_view sql)
 {
     const std::uint64_t content = std::hash<std::string_view>{}(sql);
-    if (auto& entry = link_.statements[name];
+    if (auto& entry = server_.statements[name];
         entry.id != catalog_statement || entry.content != content) {
         close_statement(name).parse(name, sql);
         entry = {.id = catalog_statement, .content = content};
@@ -129,37 +129,37 @@ internal_messages& internal_messages::run_portal(const prepared_statement& state
 internal_messages& internal_messages::drop_statement(const std::string& name)
 {
     close_statement(name);
-    link_.note_close_sent(name);
+    server_.note_close_sent(name);
     return *this;
 }
 
 void internal_messages::send()
 {
-    link_.send(out_.bytes());
+    server_.send(out_.bytes());
     out_.clear();
 }
 
 void internal_messages::queue()
 {
-    link_.output.append(out_.bytes());
+    server_.output.append(out_.bytes());
     out_.clear();
 }
 
-void send_buffered(session_home& home, server_link& link)
+void send_buffered(worker_context& worker, server_connection& server)
 {
-    internal_messages{home, link}.send();
+    internal_messages{worker, server}.send();
 }
 
-void send_flush(session_home& home, session_work& work, server_link& link)
+void send_flush(worker_context& worker, session_work& work, server_connection& server)
 {
-    if (work.progress.take_flush()) internal_messages{home, link}.flush().send();
+    if (work.progress.take_flush()) internal_messages{worker, server}.flush().send();
 }
 
-void roll_back_on_standby(session_home& home, server_link& link)
+void roll_back_on_standby(worker_context& worker, server_connection& server)
 {
-    link.residue.remove(residue::read_transaction);
-    link.transaction_settings = 0;
-    send_internal_query(home, link, "ROLLBACK");
+    server.residue.remove(residue::read_transaction);
+    server.transaction_settings = 0;
+    send_internal_query(worker, server, "ROLLBACK");
 }
 
 }  // namespace pgtorii::core

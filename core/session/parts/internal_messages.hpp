@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/session/request/session_work.hpp"
 #include "core/session/worker/worker_context.hpp"
 
@@ -17,9 +17,10 @@ using protocol::consumer;
 /// They are built in the worker's scratch buffer, so send() or queue() must precede any wait.
 class internal_messages {
 public:
-    internal_messages(session_home& home, server_link& link, consumer who = consumer::internal)
-        : out_(home.replies),
-          link_(link),
+    internal_messages(worker_context& worker, server_connection& server,
+                      consumer who = consumer::internal)
+        : out_(worker.replies),
+          server_(server),
           consumer_(who)
     {
     }
@@ -65,23 +66,24 @@ private:
     internal_messages& expect(protocol::expected_kind kind, std::uint32_t tag = 0);
 
     protocol::message_buffer& out_;
-    server_link& link_;
+    server_connection& server_;
     consumer consumer_;
 };
 
-/// Sends the client's messages that were rewritten in `home.replies`, and clears that buffer.
-void send_buffered(session_home& home, server_link& link);
+/// Sends the client's messages that were rewritten in `worker.replies`, and clears that buffer.
+void send_buffered(worker_context& worker, server_connection& server);
 
-inline void send_internal_query(session_home& home, server_link& link, std::string_view sql)
+inline void send_internal_query(worker_context& worker, server_connection& server,
+                                std::string_view sql)
 {
-    internal_messages{home, link}.query(sql).send();
+    internal_messages{worker, server}.query(sql).send();
 }
 
 /// Sends a Flush, unless nothing was sent since the last one.
-void send_flush(session_home& home, session_work& work, server_link& link);
+void send_flush(worker_context& worker, session_work& work, server_connection& server);
 
 /// Rolls back a standby's part of a transaction that has ended on the primary, without waiting.
 /// Settings that the transaction has committed are replayed there later.
-void roll_back_on_standby(session_home& home, server_link& link);
+void roll_back_on_standby(worker_context& worker, server_connection& server);
 
 }  // namespace pgtorii::core

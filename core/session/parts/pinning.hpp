@@ -96,7 +96,7 @@ public:
     /// of.
     bool may_have_state() const { return evidence_ >= evidence::suspected || is_permanent_; }
     /// Any request may leave state if its effects are not analyzed: see
-    /// checkout/implicit_state.hpp.
+    /// rule_out_implicit_state().
     void note_request(clock::time_point now) { last_request_at_ = now; }
     void forget_requests() { last_request_at_ = clock::time_point::min(); }
     clock::time_point last_request_at() const { return last_request_at_; }

@@ -34,19 +34,19 @@ void sequence_values::note_advance()
 /// They may then stay among those of other sessions, and are discarded with them before any
 /// currval(). This applies only to sessions that keep alternating with others on a connection, and
 /// so often lose their values anyway.
-bool sequence_values::are_unwanted(const server_link& link)
+bool sequence_values::are_unwanted(const server_connection& server)
 {
     constexpr std::chrono::milliseconds recently{100};
     constexpr std::uint8_t many = 8;
-    if (!link.residue.has(residue::foreign_sequences) || client_.pool->reserves_for_currval ||
-        client_.home.loop.now() - link.previous_holder_left >= recently)
+    if (!server.residue.has(residue::foreign_sequences) || client_.pool->reserves_for_currval ||
+        client_.worker.loop.now() - server.previous_holder_left >= recently)
         return false;
     if (discard_count_ == many) return true;
     ++discard_count_;
     return false;
 }
 
-bool sequence_values::note_use(server_link& primary, const sequence_use& use, bool is_alone)
+bool sequence_values::note_use(server_connection& primary, const sequence_use& use, bool is_alone)
 {
     const bool is_late = primary.residue.has(residue::own_sequences)
                              ? primary.residue.has(residue::foreign_sequences)
@@ -59,12 +59,12 @@ bool sequence_values::note_use(server_link& primary, const sequence_use& use, bo
     return use.advances || use.reads_values;
 }
 
-session_key sequence_values::note_release(const link_list& links, bool may_reserve)
+session_key sequence_values::note_release(const connection_list& connections, bool may_reserve)
 {
-    for (const auto& link : links) {
-        if (!link->residue.remove(residue::own_sequences)) continue;
+    for (const auto& server : connections) {
+        if (!server->residue.remove(residue::own_sequences)) continue;
         has_released_ = true;
-        link->numbers_version = ++version_;
+        server->numbers_version = ++version_;
         if (client_.pool->reserves_for_currval) reservation_.begin(true);
     }
     if (!has_reservation()) return {};
@@ -72,11 +72,11 @@ session_key sequence_values::note_release(const link_list& links, bool may_reser
     if (!may_reserve) reservation_.end();
     if (!has_reservation()) return {};
     if (!timer_) timer_ = std::make_unique<runtime::deadline>(client_.events, event_reservation);
-    client_.home.loop.arm(*timer_, fixed_limits.currval_reservation);
+    client_.worker.loop.arm(*timer_, fixed_limits.currval_reservation);
     return client_.identity();
 }
 
-std::unique_ptr<server_link> sequence_values::take_reserved()
+std::unique_ptr<server_connection> sequence_values::take_reserved()
 {
     auto kept = client_.cluster().idle.take_kept(*client_.pool, client_.identity());
     if (!kept) reservation_.end();
@@ -90,11 +90,11 @@ void sequence_values::end_reservation()
     timer_.reset();
 }
 
-void sequence_values::forget(const link_list& links)
+void sequence_values::forget(const connection_list& connections)
 {
     end_reservation();
     has_released_ = false;
-    for (const auto& link : links) link->residue.remove(residue::own_sequences);
+    for (const auto& server : connections) server->residue.remove(residue::own_sequences);
 }
 
 }  // namespace pgtorii::core

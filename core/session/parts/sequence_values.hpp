@@ -83,28 +83,28 @@ public:
     /// Records a query that is about to run on the primary. Returns true if it might read the
     /// values of other sessions, or mix its own with them. `is_alone`: it is a whole transaction of
     /// a session that is not pinned.
-    bool note_use(server_link& primary, const sequence_use& use, bool is_alone);
+    bool note_use(server_connection& primary, const sequence_use& use, bool is_alone);
 
     /// Called for a connection that the session has released before, and no other has used since.
-    void note_return(server_link& link) const
+    void note_return(server_connection& server) const
     {
         // The session has called nextval() elsewhere meanwhile.
-        if (link.numbers_version != version_) link.residue.add(residue::foreign_sequences);
+        if (server.numbers_version != version_) server.residue.add(residue::foreign_sequences);
     }
     /// Called when the connections are released. Returns the session's key if the primary's is
     /// reserved for it, and otherwise an empty key.
-    session_key note_release(const link_list& links, bool may_reserve);
+    session_key note_release(const connection_list& connections, bool may_reserve);
     bool has_reservation() const { return reservation_.is_active(); }
     /// Returns the reserved connection, or null if another session has taken it.
-    std::unique_ptr<server_link> take_reserved();
+    std::unique_ptr<server_connection> take_reserved();
     void end_reservation();
     /// Called after DISCARD ALL and at the end of the session.
-    void forget(const link_list& links);
+    void forget(const connection_list& connections);
 
 private:
     void note_late_currval();
     void note_advance();
-    bool are_unwanted(const server_link& link);
+    bool are_unwanted(const server_connection& server);
 
     client& client_;
     std::unique_ptr<runtime::deadline> timer_;  // ends the reservation if clients wait

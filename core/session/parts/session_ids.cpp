@@ -55,10 +55,11 @@ void session_ids::look_up_sessions(const routing::process_id_uses& uses,
 {
     const auto look_up = [&](const routing::integer_operand& operand) {
         const auto named = arguments.value_of(operand).value_or(0);
-        const auto found = client_.home.services.cancels.find_session(named);
+        const auto found = client_.worker.services.cancels.find_session(named);
         if (!found) return;
         auto& inquiry = lookups_[found->id];
-        if (!inquiry) inquiry = ask_session(client_.home.services, client_.identity(), found->key);
+        if (!inquiry)
+            inquiry = ask_session(client_.worker.services, client_.identity(), found->key);
         if (inquiry->session) arguments.sessions.emplace(named, *inquiry->session);
     };
     for (const auto& each : uses.signals) look_up(each.process);
@@ -101,32 +102,34 @@ bool session_ids::awaits_lookup() const
 
 /// Returns true if pg_backend_pid() is to return the session ID. Otherwise registers the server's
 /// ID for the session, if no other session shares the connection.
-bool session_ids::choose_own_id(const server_link& link, const routing::process_id_uses& uses) const
+bool session_ids::choose_own_id(const server_connection& server,
+                                const routing::process_id_uses& uses) const
 {
     const auto source = client_.settings->backend_pid_source;
     if (uses.backend_pid_calls.empty() || source == config::pid_source::server) return false;
     if (source == config::pid_source::session) return true;
     // Another instance would send a standby's process ID to the primary, where it may be in use.
-    if (!client_.settings->peer_hosts.empty() && link.node() != client_.cluster().view->primary &&
+    if (!client_.settings->peer_hosts.empty() && server.node() != client_.cluster().view->primary &&
         uses.has_only_calls)
         return true;
     const bool names_session =
         !checkout_.shares_connections() &&
-        client_.home.services.cancels.add_alias(link.backend_pid, client_.pid);
+        client_.worker.services.cancels.add_alias(server.backend_pid, client_.pid);
     return !names_session && uses.has_only_calls;
 }
 
-rewrite_options session_ids::options_for(const server_link& link,
+rewrite_options session_ids::options_for(const server_connection& server,
                                          const routing::process_id_uses& uses,
                                          bool has_successor) const
 {
     return {.own_id = client_.pid,
-            .node = link.node(),
-            .replaces_own_id = choose_own_id(link, uses),
+            .node = server.node(),
+            .replaces_own_id = choose_own_id(server, uses),
             .has_successor = has_successor};
 }
 
-std::optional<std::string> session_ids::rewrite_query(const server_link& link, std::string_view sql)
+std::optional<std::string> session_ids::rewrite_query(const server_connection& server,
+                                                      std::string_view sql)
 {
     query_signals_.clear();
     // An earlier statement could hide a later one, with its privilege check, from the server.
@@ -145,7 +148,7 @@ std::optional<std::string> session_ids::rewrite_query(const server_link& link, s
         process_arguments arguments;
         look_up_sessions(uses, arguments);
         auto rewritten = rewrite_process_ids(text, uses, arguments,
-                                             options_for(link, uses, i + 1 < statements.size()));
+                                             options_for(server, uses, i + 1 < statements.size()));
         if (rewritten.sql == text) continue;
         result.append(sql.substr(copied, each.text_offset - copied)).append(rewritten.sql);
         copied = each.text_length > 0 ? each.text_offset + each.text_length : sql.size();
@@ -160,7 +163,7 @@ std::optional<std::string> session_ids::rewrite_query(const server_link& link, s
     return result.append(sql.substr(copied));
 }
 
-std::optional<prepared_statement> session_ids::rewrite_for_bind(const server_link& link,
+std::optional<prepared_statement> session_ids::rewrite_for_bind(const server_connection& server,
                                                                 const request_message& item)
 {
     lookups_.clear();
@@ -168,9 +171,9 @@ std::optional<prepared_statement> session_ids::rewrite_for_bind(const server_lin
     if (bound == portals_.end()) return std::nullopt;
     const auto& text = item.statement->text;
     const auto uses = routing::find_process_ids(text);
-    auto rewritten =
-        rewrite_process_ids(text, uses, bound->second.arguments,
-                            options_for(link, uses, !is_last_statement(work_.request.items, item)));
+    auto rewritten = rewrite_process_ids(
+        text, uses, bound->second.arguments,
+        options_for(server, uses, !is_last_statement(work_.request.items, item)));
     if (rewritten.sql == text) return std::nullopt;
     bound->second.signals = std::move(rewritten.signals);
     auto replacement = *item.statement;
@@ -180,12 +183,12 @@ std::optional<prepared_statement> session_ids::rewrite_for_bind(const server_lin
     return replacement;
 }
 
-void session_ids::send_checks(server_link& link, const request_message& item) const
+void session_ids::send_checks(server_connection& server, const request_message& item) const
 {
     const auto bound = portals_.find(item.statement);
     if (bound == portals_.end()) return;
     for (const auto& each : bound->second.signals)
-        internal_messages{client_.home, link, consumer::replay}.run(each.check).send();
+        internal_messages{client_.worker, server, consumer::replay}.run(each.check).send();
 }
 
 session_ids::signal_list* session_ids::signals_of(std::size_t index)
@@ -206,7 +209,7 @@ void session_ids::send_signal(planned_signal signal)
     if (!work_.progress.has_signaled()) sent_.clear();
     work_.progress.note_signal();
     auto receipt =
-        ask_session(client_.home.services, client_.identity(), signal.target.key,
+        ask_session(client_.worker.services, client_.identity(), signal.target.key,
                     signal.terminates ? session_signal::terminate_backend : session_signal::cancel);
     std::erase_if(sent_, [&signal](const auto& each) {
         return each.signal.target.id == signal.target.id &&

@@ -50,13 +50,13 @@ public:
 
     // Sending.
     /// Returns the text to send in place of a Query, or nullopt.
-    std::optional<std::string> rewrite_query(const server_link& link, std::string_view sql);
+    std::optional<std::string> rewrite_query(const server_connection& server, std::string_view sql);
     /// Returns the statement that replaces the client's on the server for one Bind, or nullopt.
-    std::optional<prepared_statement> rewrite_for_bind(const server_link& link,
+    std::optional<prepared_statement> rewrite_for_bind(const server_connection& server,
                                                        const request_message& item);
     /// Sends the privilege checks before an Execute. The portal's own success proves nothing,
     /// because SQL may have replaced it by a cursor of the same name.
-    void send_checks(server_link& link, const request_message& item) const;
+    void send_checks(server_connection& server, const request_message& item) const;
 
     // Replies.
     /// Sends the signals of a statement of the Query, which has completed with `tag`.
@@ -82,9 +82,9 @@ private:
     };
 
     void look_up_sessions(const routing::process_id_uses& uses, process_arguments& arguments);
-    bool choose_own_id(const server_link& link, const routing::process_id_uses& uses) const;
-    rewrite_options options_for(const server_link& link, const routing::process_id_uses& uses,
-                                bool has_successor) const;
+    bool choose_own_id(const server_connection& server, const routing::process_id_uses& uses) const;
+    rewrite_options options_for(const server_connection& server,
+                                const routing::process_id_uses& uses, bool has_successor) const;
     signal_list* signals_of(std::size_t index);
     signal_list* signals_of(const prepared_ptr& statement);
     void send_signal(planned_signal signal);

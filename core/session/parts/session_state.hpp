@@ -32,9 +32,9 @@ namespace pgtorii::core {
 /// - The client's statements run only on connections that have the session's settings.
 class session_state {
 public:
-    session_state(session_home& worker, std::uint64_t id, runtime::descriptor socket,
+    session_state(worker_context& context, std::uint64_t id, runtime::descriptor socket,
                   std::string peer_host, int peer_port)
-        : client(worker, id, std::move(socket), std::move(peer_host), peer_port)
+        : client(context, id, std::move(socket), std::move(peer_host), peer_port)
     {
     }
 
@@ -52,12 +52,15 @@ public:
     core::cached_reads cached_reads{*this};
     shared_channels channels{*this};
 
-    session_home& home() const { return client.home; }
+    worker_context& worker() const { return client.worker; }
     /// Requires that the login has read the startup message.
     cluster_context& cluster() const { return client.cluster(); }
-    clock::time_point now() const { return home().loop.now(); }
+    clock::time_point now() const { return worker().loop.now(); }
     /// Returns true if the connection leads to the node that takes the session's writes.
-    bool is_main(const server_link& link) const { return link.node() == checkout.main_node(); }
+    bool is_main(const server_connection& server) const
+    {
+        return server.node() == checkout.main_node();
+    }
 
     /// Returns the state of the current request and transaction. Requires has_work(), which is
     /// false only while the session waits for a request.
@@ -69,19 +72,19 @@ public:
         if (work_)
             work_->stop_resting();
         else
-            work_ = home().take_work();
+            work_ = worker().take_work();
     }
     /// Lets another session of the worker take that state's memory.
     void rest_work()
     {
         ids_.reset();
-        home().rest(work_);
+        worker().rest(work_);
     }
 
     /// Returns true until `length` after the first call since the last request, and arms a timer.
     bool postpones(clock::duration length)
     {
-        return work().postponed.lasts(home().loop, client.events, event_deferred, length);
+        return work().postponed.lasts(worker().loop, client.events, event_deferred, length);
     }
 
     /// Returns null unless a statement has used a process ID since the session was last idle.
@@ -109,26 +112,26 @@ inline bool has_unmovable_state(const session_state& session)
            !session.record.settings.is_certain_after_rollback();
 }
 
-/// Returns true if the session must not give up `link` of its own accord. In session pooling, that
-/// also spares what trusted functions (pin_unknown_functions) may have set.
-inline bool must_keep_connection(const session_state& session, const server_link& link)
+/// Returns true if the session must not give up `server` of its own accord. In session pooling,
+/// that also spares what trusted functions (pin_unknown_functions) may have set.
+inline bool must_keep_connection(const session_state& session, const server_connection& server)
 {
     return has_unmovable_state(session) ||
-           (!session.checkout.shares_connections() && link.residue.has(residue::names_by_code));
+           (!session.checkout.shares_connections() && server.residue.has(residue::names_by_code));
 }
 
-/// Returns true if the session's settings must be replayed before a statement may run on `link`.
+/// Returns true if the session's settings must be replayed before a statement may run on `server`.
 inline bool lacks_settings(const session_record& record, const checkout& checkout,
-                           const server_link& link)
+                           const server_connection& server)
 {
-    return !checkout.is_exclusive && link.settings_version != record.settings.version();
+    return !checkout.is_exclusive && server.settings_version != record.settings.version();
 }
 
 /// Returns the connection to the standby that has joined the transaction block, or null.
-inline server_link* joined_connection(const checkout& checkout)
+inline server_connection* joined_connection(const checkout& checkout)
 {
-    for (const auto& link : checkout.links) {
-        if (link->residue.has(residue::read_transaction)) return link.get();
+    for (const auto& server : checkout.connections) {
+        if (server->residue.has(residue::read_transaction)) return server.get();
     }
     return nullptr;
 }
@@ -138,7 +141,7 @@ inline void leave_standby(session_state& session)
 {
     auto* const standby = joined_connection(session.checkout);
     if (!standby || standby->ledger.awaits_sync()) return;
-    roll_back_on_standby(session.home(), *standby);
+    roll_back_on_standby(session.worker(), *standby);
     session.work().portals.lose({.node = standby->node()});
 }
 
@@ -146,7 +149,7 @@ inline void leave_standby(session_state& session)
 inline void add_ready(session_state& session)
 {
     if (session.stream.end_request(!session.client.last_sqlstate().empty()))
-        session.home().replies.ready_for_query(session.transaction.status());
+        session.worker().replies.ready_for_query(session.transaction.status());
 }
 
 /// Ends a request whose ReadyForQuery no server provides, and sends the replies that have been
@@ -156,20 +159,20 @@ inline void send_ready(session_state& session)
     add_ready(session);
     auto& work = session.work();
     if (!work.held.is_held_for(held_replies::barrier)) return session.client.send_replies();
-    work.held.add(protocol::as_text(session.home().replies.take()));
+    work.held.add(protocol::as_text(session.worker().replies.take()));
 }
 
 /// Closes a server connection of the session, whose portals are then lost.
-inline void drop_connection(session_state& session, server_link& link)
+inline void drop_connection(session_state& session, server_connection& server)
 {
-    portal_loss loss{.node = link.node()};
+    portal_loss loss{.node = server.node()};
     if (const auto server_error = std::move(session.work().lost_error)) {
         loss.cause = server_error->message;
         loss.is_recovery_conflict =
             classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     }
     session.work().portals.lose(std::move(loss));
-    session.checkout.drop(link);
+    session.checkout.drop(server);
     session.client.is_mid_message = session.checkout.has_partial_reply();
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/notify/channel_transfer.hpp"
 #include "core/notify/subscription.hpp"
 #include "core/runtime/loop/deadlines.hpp"
@@ -30,13 +30,13 @@ public:
     bool is_pin_brief() const { return state_ && state_->is_pin_brief; }
 
     /// Moves the channels to the listening connection. Requires that a state check has found no
-    /// other state. Returns false if the session stays pinned. May close `link`.
-    runtime::task<bool> share(server_link& link);
+    /// other state. Returns false if the session stays pinned. May close `server`.
+    runtime::task<bool> share(server_connection& server);
     /// Returns true if they must move back before the current request runs on this node.
     bool must_reclaim(int node) const { return state_ && state_->is_shared && is_needed_on(node); }
-    /// Moves the channels to `link`, and pins the session. If it returns false, they are still
-    /// shared or the session is over, and the caller must close `link`.
-    runtime::task<bool> reclaim(server_link& link);
+    /// Moves the channels to `server`, and pins the session. If it returns false, they are still
+    /// shared or the session is over, and the caller must close `server`.
+    runtime::task<bool> reclaim(server_connection& server);
     /// Keeps a notification that arrives while the channels move. Returns false at other times.
     bool take_notification(std::string_view body);
 
@@ -68,8 +68,8 @@ private:
 
     bool is_needed_on(int node) const;
     void replace_subscription(subscription_ptr next);
-    runtime::task<bool> send_marker(server_link& link, std::string sql);
-    runtime::task<bool> switch_to_subscription(server_link& link);
+    runtime::task<bool> send_marker(server_connection& server, std::string sql);
+    runtime::task<bool> switch_to_subscription(server_connection& server);
 
     session_state& session_;
     std::unique_ptr<state> state_;

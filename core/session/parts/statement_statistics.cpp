@@ -25,8 +25,8 @@ using part = statement_timer::part;
 [[gnu::noinline]] query_table::handle
 make_entry(const client& client, const routing::statement_facts& facts, std::string_view sql)
 {
-    auto& home = client.home;
-    if (!home.queries.is_enabled() || facts.kind == statement_kind::empty) return nullptr;
+    auto& worker = client.worker;
+    if (!worker.queries.is_enabled() || facts.kind == statement_kind::empty) return nullptr;
     const auto query_bytes = sql.size();
     sql.remove_prefix(std::min<std::size_t>(facts.text_offset, sql.size()));
     if (facts.text_length > 0) sql = sql.substr(0, facts.text_length);
@@ -34,26 +34,26 @@ make_entry(const client& client, const routing::statement_facts& facts, std::str
     if (facts.fingerprint == 0) {
         facts.fingerprint = facts.kind == statement_kind::unparsed
                                 ? routing::unparsed_fingerprint
-                                : home.facts.fingerprint(sql, query_bytes);
+                                : worker.facts.fingerprint(sql, query_bytes);
     }
     const query_table::key key{facts.fingerprint, client.query_owner};
-    if (auto known = home.queries.find(key)) return known;
+    if (auto known = worker.queries.find(key)) return known;
     const bool is_parsed = facts.fingerprint != routing::unparsed_fingerprint;
-    return home.queries.insert(
+    return worker.queries.insert(
         key,
         {.fingerprint = facts.fingerprint,
          .login_user = std::string{client.login_user()},
          .user = std::string{client.user()},
          .database = std::string{client.database()},
          .text = is_parsed ? routing::normalize(sql) : "<unparsed statement>"},
-        home.loop.now());
+        worker.loop.now());
 }
 
 /// Returns a statement's statistics entry. `sql` is the whole query that contains the statement.
 query_table::handle entry_of(const client& client, const routing::statement_facts& facts,
                              std::string_view sql)
 {
-    auto known = client.home.queries.find({facts.fingerprint, client.query_owner});
+    auto known = client.worker.queries.find({facts.fingerprint, client.query_owner});
     return known ? std::move(known) : make_entry(client, facts, sql);
 }
 
@@ -172,7 +172,7 @@ std::string describe_batch(const statement_timer& timer)
 void record_statements(client& client, statement_timer& timer)
 {
     if (logs_durations(client)) log_if_slow(client, timer);
-    timer.record(client.home.figures.statement_time);
+    timer.record(client.worker.figures.statement_time);
 }
 
 statement_timer::statement make_timed_prepared(const client& client, const session_record& record,
@@ -180,7 +180,7 @@ statement_timer::statement make_timed_prepared(const client& client, const sessi
                                                statement_target target)
 {
     const bool is_known = statement && statement->facts;
-    const auto& facts = is_known ? statement->facts : client.home.unreadable_facts;
+    const auto& facts = is_known ? statement->facts : client.worker.unreadable_facts;
     auto sent = make_timed_statement(
         client, record, facts->first(),
         is_known ? std::string_view{statement->text} : std::string_view{}, target);
@@ -201,7 +201,7 @@ void time_execute(const client& client, const session_record& record, session_wo
                   const prepared_ptr& statement, statement_target target)
 {
     work.timer.add(make_timed_prepared(client, record, work, statement, target),
-                   client.home.loop.now());
+                   client.worker.loop.now());
 }
 
 }  // namespace
@@ -211,10 +211,10 @@ void time_query(const client& client, const session_record& record, session_work
 {
     for (const auto& each : work.request.facts->statements)
         work.timer.add(make_timed_statement(client, record, each, sql, target),
-                       client.home.loop.now());
+                       client.worker.loop.now());
     if (!logs_durations(client)) return;
     sql = sql.substr(0, sql.find('\0'));
-    if (work.request.facts == client.home.unreadable_facts)
+    if (work.request.facts == client.worker.unreadable_facts)
         work.timer.query_text = runtime::log::beginning_of(sql);
     else
         work.timer.query_text = sql;
@@ -239,20 +239,20 @@ void time_message(const client& client, const session_record& record, session_wo
         sent.portal = item.portal_hash;
         sent.rows = item.max_rows;
     }
-    work.timer.add(std::move(sent), client.home.loop.now());
+    work.timer.add(std::move(sent), client.worker.loop.now());
     if (item.type == 'E') work.timer.absorb_preparations();
 }
 
 void note_ready(client& client, statement_timer& timer)
 {
-    timer.finish(client.home.loop.now());
+    timer.finish(client.worker.loop.now());
     record_statements(client, timer);
 }
 
 void note_completion(client& client, session_work& work, std::uint64_t rows)
 {
     auto& timer = work.timer;
-    const auto now = client.home.loop.now();
+    const auto now = client.worker.loop.now();
     // All statements of a Query are logged together, as in PostgreSQL.
     if (timer.is_batch_over(now) && !work.progress.is_query()) record_statements(client, timer);
     timer.complete(rows, now);
@@ -264,13 +264,13 @@ void note_failure(client& client, const session_record& record, session_work& wo
                   const prepared_ptr& subject)
 {
     auto& timer = work.timer;
-    const auto now = client.home.loop.now();
+    const auto now = client.worker.loop.now();
     timer.leave_shortcut(now);
     if (subject && !timer.next() && times_statements(client))
         time_execute(client, record, work, subject, {});
     if (timer.next() && timer.is_batch_over(now)) record_statements(client, timer);
     timer.fail(now);
-    timer.record(client.home.figures.statement_time);
+    timer.record(client.worker.figures.statement_time);
 }
 
 void record_without_server(client& client, const session_record& record, session_work& work,
@@ -280,34 +280,35 @@ void record_without_server(client& client, const session_record& record, session
     if (const bool is_sole = work.request.items.empty() || work.request.is_single_statement;
         is_sole && time_single_statement(client, work, *work.request.facts, {.counts_as = kind})) {
         work.timer.complete_sole(rows);
-        return work.timer.record_sole(client.home.loop.now(), client.home.figures.statement_time);
+        return work.timer.record_sole(client.worker.loop.now(),
+                                      client.worker.figures.statement_time);
     }
     const auto* const execute = work.request.find('E');
     if (!execute)
         time_query(client, record, work, sql, {.counts_as = kind});
     else
         time_execute(client, record, work, execute->statement, {.counts_as = kind});
-    work.timer.complete(rows, client.home.loop.now());
+    work.timer.complete(rows, client.worker.loop.now());
     record_statements(client, work.timer);
 }
 
 void record_refusal(const client& client, const session_record& record)
 {
-    const auto sql = client.home.queries.is_enabled() ? unsent_text(client, record) : "";
+    const auto sql = client.worker.queries.is_enabled() ? unsent_text(client, record) : "";
     if (sql.empty()) return;
-    const auto facts = client.home.facts.find_or_analyze(sql, client.text_rules);
+    const auto facts = client.worker.facts.find_or_analyze(sql, client.text_rules);
     const bool skips_begin = facts->is_multi() && facts->first().kind == statement_kind::begin;
     const auto& refused = facts->statements[skips_begin ? 1 : 0];
     if (refused.destination == routing::destination::local) return;
     if (const auto entry = make_timed_statement(client, record, refused, sql, {}).entry) {
         entry->row.counts.add_refusal();
-        entry->row.counts.wait_time += client.home.loop.now() - client.state_since;
+        entry->row.counts.wait_time += client.worker.loop.now() - client.state_since;
     }
 }
 
 void end_timing(client& client, statement_timer& timer, bool has_failed)
 {
-    const auto now = client.home.loop.now();
+    const auto now = client.worker.loop.now();
     timer.leave_shortcut(now);
     if (timer.next() && timer.is_batch_over(now)) record_statements(client, timer);
     if (has_failed) timer.abandon(now);
@@ -348,7 +349,7 @@ std::string_view unsent_text(const client& client, const session_record& record)
     return sql;
 }
 
-void log_replies(client& client, const session_work& work, server_link& link,
+void log_replies(client& client, const session_work& work, server_connection& server,
                  std::span<const std::byte> bytes)
 {
     const auto verbosity = client.settings->log_backend_messages;
@@ -359,21 +360,21 @@ void log_replies(client& client, const session_work& work, server_link& link,
     while (const auto header = protocol::peek_header(bytes)) {
         bytes = bytes.subspan(std::min(header->total(), bytes.size()));
         if (verbosity == config::message_detail::terse) {
-            auto& repeats = link.logged_replies;
+            auto& repeats = server.logged_replies;
             if (repeats.try_extend(header->type)) continue;
             if (repeats.repeat_count() > 0) {
                 client.log_requested(
                     fmt::format("last {} message from backend {} repeated {} times",
-                                name_of(repeats.type()), link.node(), repeats.repeat_count()));
+                                name_of(repeats.type()), server.node(), repeats.repeat_count()));
             }
             repeats.begin(header->type);
         }
         client.log_requested(
-            fmt::format("{} message from backend {}", name_of(header->type), link.node()));
+            fmt::format("{} message from backend {}", name_of(header->type), server.node()));
     }
 }
 
-void write_node_statement(client& client, const session_work& work, const server_link& link,
+void write_node_statement(client& client, const session_work& work, const server_connection& server,
                           std::string_view prefix, std::string_view text)
 {
     std::string beginning;
@@ -382,12 +383,12 @@ void write_node_statement(client& client, const session_work& work, const server
                                           : runtime::log::beginning_of(text);
     if (client.settings->log_per_node_statement) {
         client.log_requested(fmt::format("DB node id: {} backend pid: {} statement: {}{}",
-                                         link.node(), link.backend_pid, prefix, text),
+                                         server.node(), server.backend_pid, prefix, text),
                              fmt::format("route: {}", routing::text_of(work.request.reason)));
     }
     if (client.settings->notice_per_node_statement) {
         const auto message =
-            fmt::format("DB node id: {} statement: {}{}", link.node(), prefix, text);
+            fmt::format("DB node id: {} statement: {}{}", server.node(), prefix, text);
         client.log(config::message_level::notice, {.message = message, .is_asked_for = true});
     }
 }

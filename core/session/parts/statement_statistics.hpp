@@ -38,7 +38,7 @@ inline bool logs_durations(const client& client)
 
 inline bool times_statements(const client& client)
 {
-    return client.home.times_statements || client.changed;
+    return client.worker.times_statements || client.changed;
 }
 
 /// Times a single-statement request on the timer's fast path. Returns false if the caller must use
@@ -48,10 +48,10 @@ inline bool times_statements(const client& client)
                                                          statement_target target)
 {
     if (!facts.is_self_contained || logs_durations(client)) return false;
-    auto entry = client.home.queries.find_recent({facts.first().fingerprint, client.query_owner});
+    auto entry = client.worker.queries.find_recent({facts.first().fingerprint, client.query_owner});
     if (!entry) return false;
     work.timer.add_sole(std::move(entry), target.counts_as, target.account_of(facts.first()),
-                        client.home.loop.now());
+                        client.worker.loop.now());
     return true;
 }
 /// Starts timing a Query that is about to be sent. Its analysis is `work.request.facts`.
@@ -107,17 +107,18 @@ std::string_view unsent_text(const client& client, const session_record& record)
 // Logs the messages that a session receives from servers, and the statements that it sends.
 
 /// Logs a server's messages for log_backend_messages, except replies to internal queries.
-void log_replies(client& client, const session_work& work, server_link& link,
+void log_replies(client& client, const session_work& work, server_connection& server,
                  std::span<const std::byte> bytes);
 /// Reports a statement for log_per_node_statement and notice_per_node_statement.
-void write_node_statement(client& client, const session_work& work, const server_link& link,
+void write_node_statement(client& client, const session_work& work, const server_connection& server,
                           std::string_view prefix, std::string_view text);
-inline void log_node_statement(client& client, const session_work& work, const server_link& link,
-                               std::string_view prefix, std::string_view text)
+inline void log_node_statement(client& client, const session_work& work,
+                               const server_connection& server, std::string_view prefix,
+                               std::string_view text)
 {
     const auto& settings = *client.settings;
     if (settings.log_per_node_statement || settings.notice_per_node_statement)
-        write_node_statement(client, work, link, prefix, text);
+        write_node_statement(client, work, server, prefix, text);
 }
 
 }  // namespace pgtorii::core

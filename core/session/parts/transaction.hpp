@@ -14,8 +14,8 @@ namespace pgtorii::core {
 enum class placement : std::uint8_t {
     none,        ///< No block is open.
     on_primary,  ///< The primary has it. A standby may have joined for reads.
-    deferred,    ///< The primary's connection is checked out, but lacks BEGIN: deferred_begin.hpp.
-    displaced,   ///< Its server was lost, and it has only read: displaced_transaction.hpp.
+    deferred,    ///< The primary's connection is checked out, but lacks BEGIN: defer_begin().
+    displaced,   ///< Its server was lost, and it has only read: failure/recovery.hpp.
     moving,      ///< The session is checking out a connection to the next primary.
     lost,        ///< It was rolled back with its server, and the client has not ended it.
     replacing,   ///< A failed transaction is being opened in place of the lost one.

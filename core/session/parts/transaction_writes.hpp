@@ -27,7 +27,7 @@ public:
     bool may_exist() const { return may_exist_; }
 
     // Before a statement is sent.
-    void add(const server_link& primary, const routing::statement_effects& effects);
+    void add(const server_connection& primary, const routing::statement_effects& effects);
     /// Records only the tables, for a Bind whose Execute may never come.
     void add_tables(const routing::statement_effects& effects);
     /// Records a statement whose effects no feature needs.
@@ -71,7 +71,7 @@ public:
     void publish();
     /// Treats the writes of an abandoned connection as in progress until its server process exits,
     /// because the server may still commit them.
-    void abandon(const server_link& link);
+    void abandon(const server_connection& server);
 
     // These end a transaction, in this order.
     /// It has ended, or has left its server.

@@ -34,7 +34,7 @@ std::size_t expected_bytes(std::span<const std::byte> request, const config::set
 
 task<> wait_for_memory(client& client, std::size_t buffer_bytes)
 {
-    auto& loop = client.home.loop;
+    auto& loop = client.worker.loop;
     const auto timeout = client.settings->query_wait_timeout;
     const auto until = timeout.count() > 0 ? loop.now() + timeout : clock::time_point::max();
     const auto limit = request_memory::limit(*client.settings);
@@ -59,7 +59,8 @@ bool must_await_admission(session_state& session, std::size_t wanted)
     if (wanted <= client.input.capacity() ||
         session.stream.admitted() != client_stream::admission::none)
         return false;
-    const bool holds_connection = session.checkout.has_slot() || !session.checkout.links.empty() ||
+    const bool holds_connection = session.checkout.has_slot() ||
+                                  !session.checkout.connections.empty() ||
                                   session.transaction.is_open();
     return !holds_connection && request_memory::used() + request_memory::cost_of(wanted) >
                                     request_memory::limit(*client.settings) / 2;
@@ -99,7 +100,7 @@ request_framing read_request(session_state& session)
     }
 }
 
-request_framing next_segment(session_state& session, server_link& link)
+request_framing next_segment(session_state& session, server_connection& server)
 {
     auto& client = session.client;
     for (;;) {
@@ -120,12 +121,12 @@ request_framing next_segment(session_state& session, server_link& link)
                 header->type == 'd' || header->type == 'c' || header->type == 'f';
             // COPY data that arrives early waits for the server's CopyInResponse. A standby never
             // sends one.
-            const bool may_copy = session.is_main(link) && !link.ledger.is_skipping();
-            if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
-                send_flush(session.home(), session.work(), link);
+            const bool may_copy = session.is_main(server) && !server.ledger.is_skipping();
+            if (is_copy_rest && may_copy && !server.ledger.is_settled()) {
+                send_flush(session.worker(), session.work(), server);
                 return {};
             }
-            if (is_copy_rest || (link.ledger.is_skipping() && header->type != 'S')) {
+            if (is_copy_rest || (server.ledger.is_skipping() && header->type != 'S')) {
                 session.stream.drop(header->total());
                 continue;
             }
@@ -144,7 +145,7 @@ void note_rare_events(session_state& session, std::uint32_t events)
     if (events & event_cancel_sent) checkout.remove_finished_cancels();
     // Give up the connection reserved for currval() if clients wait. One that starts waiting later
     // ends the reservation itself: see idle_leases.
-    if (events & event_reservation && checkout.links.empty() && checkout.is_slot_contended())
+    if (events & event_reservation && checkout.connections.empty() && checkout.is_slot_contended())
         checkout.sequences.end_reservation();
     if (events & event_evicted && idle_time.is_counting()) idle_time.evict();
     if (events & event_limits && idle_time.is_counting()) {
@@ -157,7 +158,7 @@ task<> wait_for_rest(session_state& session, std::chrono::milliseconds limit)
 {
     auto& client = session.client;
     runtime::deadline pause{client.events, event_pause};
-    session.home().loop.arm(pause, limit);
+    session.worker().loop.arm(pause, limit);
     const auto events = co_await client.next_events();
     client.note(events);
     note_idle(session, events);

@@ -18,7 +18,7 @@ inline constexpr std::chrono::milliseconds partial_request_wait{5};
 request_framing read_request(session_state& session);
 /// Returns the next part (segment) of a partly sent request, as far as it has arrived, and reads
 /// from the client if necessary. After an error, drops everything up to the Sync.
-request_framing next_segment(session_state& session, server_link& link);
+request_framing next_segment(session_state& session, server_connection& server);
 
 /// Handles completed cancel requests, an expired currval() reservation, eviction and changed idle
 /// limits.

@@ -29,45 +29,45 @@ namespace {
 /// Returns true if all input of an unfinished request has been forwarded, and the client must send
 /// more. As in Pgpool-II, the idle limits do not apply to COPY data.
 bool is_waiting_for_client(const client_stream& stream, const session_work& work,
-                           const server_link& link)
+                           const server_connection& server)
 {
     return work.progress.is_open_ended() && stream.streaming_bytes() == 0 &&
-           !link.ledger.is_copying_in() && link.output.is_empty();
+           !server.ledger.is_copying_in() && server.output.is_empty();
 }
 
 /// Called before a wait for more of a request, or for its replies.
-void note_waiting(session_state& session, server_link& link)
+void note_waiting(session_state& session, server_connection& server)
 {
     // If the client has paused without a Flush, the server still buffers the end of a long row,
     // which the rest of the request would wait for.
-    if (session.work().progress.is_segmented() && link.input.is_in_long_message())
-        send_flush(session.home(), session.work(), link);
-    if (!is_waiting_for_client(session.stream, session.work(), link)) return;
-    if (link.ledger.is_settled()) {
+    if (session.work().progress.is_segmented() && server.input.is_in_long_message())
+        send_flush(session.worker(), session.work(), server);
+    if (!is_waiting_for_client(session.stream, session.work(), server)) return;
+    if (server.ledger.is_settled()) {
         session.idle_time.begin(session.transaction.is_open());
     } else if (session.idle_time.is_limited(session.transaction.is_open())) {
-        send_flush(session.home(), session.work(),
-                   link);  // or a finished statement would seem to be running
+        send_flush(session.worker(), session.work(),
+                   server);  // or a finished statement would seem to be running
     }
 }
 
 /// Forwards all available bytes of a request and its replies. Returns false if the connection is
 /// lost.
-bool pump_request(session_state& session, server_link& link)
+bool pump_request(session_state& session, server_connection& server)
 {
     const auto& progress = session.work().progress;
     // A reply may reopen the request: the server asks for COPY data, or skips messages up to a
     // Sync.
-    if (!progress.is_open_ended() && !pump_replies(session, link)) return false;
-    return !progress.is_open_ended() || pump(session, link);
+    if (!progress.is_open_ended() && !pump_replies(session, server)) return false;
+    return !progress.is_open_ended() || pump(session, server);
 }
 
 /// Returns whether the client has sent a cancel request.
-bool forward_cancel(session_state& session, server_link& link)
+bool forward_cancel(session_state& session, server_connection& server)
 {
     if (!session.client.wants_cancel) return false;
     session.client.wants_cancel = false;
-    cancel_statement(session, link);
+    cancel_statement(session, server);
     return true;
 }
 
@@ -76,24 +76,24 @@ void end_wait(session_state& session, relay_state& state)
     if (session.idle_time.has_expired(session.transaction.is_open()))
         state.now = relay_state::status::timed_out;
     else
-        (void)forward_cancel(session, *state.link);
+        (void)forward_cancel(session, *state.server);
 }
 
-/// Continues on `link`, or ends the relay if that is null.
-void continue_at(relay_state& state, server_link* link)
+/// Continues on `server`, or ends the relay if that is null.
+void continue_at(relay_state& state, server_connection* server)
 {
-    state.link = link;
-    if (!link) state.now = relay_state::status::done;
+    state.server = server;
+    if (!server) state.now = relay_state::status::done;
 }
 
 /// Cleans up after a request that has failed on a standby whose connection is still open.
-void clean_up_standby(session_state& session, server_link& standby)
+void clean_up_standby(session_state& session, server_connection& standby)
 {
     session.work().pending.parses().for_each([&standby](const prepared_ptr& unconfirmed) {
         if (unconfirmed) standby.statements[unconfirmed->link_name()] = {.id = unknown_statement};
     });
     if (!standby.residue.has(residue::read_transaction)) return;
-    roll_back_on_standby(session.home(), standby);
+    roll_back_on_standby(session.worker(), standby);
     session.work().portals.lose({.node = standby.node()});
     session.record.tracker.keep_transaction();  // later reads must see what the request writes
 }
@@ -140,7 +140,7 @@ void end_failed_retry(session_state& session, const request_framing& framing,
 }
 
 /// Sends the request to the primary. Returns null if the client has received an error or is gone.
-task<server_link*> retry_on_primary(session_state& session, const request_framing& framing)
+task<server_connection*> retry_on_primary(session_state& session, const request_framing& framing)
 {
     auto& work = session.work();
     auto& client = session.client;
@@ -167,14 +167,14 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
     const bool is_in_transaction = session.transaction.status() != 'I';
     const bool begins = work.progress.has_sent_deferred_begin;
     drop_marked_results(work);
-    server_link* link = nullptr;
+    server_connection* server = nullptr;
     if (begins)
-        link = co_await move_to_next_primary(session);
+        server = co_await move_to_next_primary(session);
     else if (!is_in_transaction || co_await continue_transaction(session, route))
-        link = co_await check_out_connection(session, route);
-    if (!link && !client.is_over()) co_await fail_after_local_error(session);
+        server = co_await check_out_connection(session, route);
+    if (!server && !client.is_over()) co_await fail_after_local_error(session);
     if (client.is_over()) co_return nullptr;
-    if (!link) {
+    if (!server) {
         end_failed_retry(session, framing, messages);
         co_return nullptr;
     }
@@ -185,20 +185,20 @@ task<server_link*> retry_on_primary(session_state& session, const request_framin
     }
     work.timer.retry(session.now());
     enter_request(work);
-    work.progress.send_to(link->node());
-    session.transaction.move_request(link->node());
-    if (begins) queue_begin(session, *link);
+    work.progress.send_to(server->node());
+    session.transaction.move_request(server->node());
+    if (begins) queue_begin(session, *server);
     if (framing.type == request_framing::kind::query) {
-        send_query(session, *link, framing, messages);
+        send_query(session, *server, framing, messages);
     } else {
         if (work.request.is_single_statement)
-            record_portal(session.transaction, work, link->node());
+            record_portal(session.transaction, work, server->node());
         else if (is_in_transaction)
-            move_portals(work, link->node());
-        send_extended(session, *link, messages);
+            move_portals(work, server->node());
+        send_extended(session, *server, messages);
     }
-    (void)link->flush();  // the next read detects a failure
-    co_return link;
+    (void)server->flush();  // the next read detects a failure
+    co_return server;
 }
 
 /// Retries on the primary a request whose standby has refused it, or gone down, before the client
@@ -214,53 +214,54 @@ task<> retry(session_state& session, relay_state& state, const request_framing& 
 /// Returns true, and drops the lost connection, if the request is to be retried: the client has
 /// seen no reply, and the server is down or had rejected the request. If only the connection has
 /// ended, the statement or an administrator may be the cause, so there is no retry.
-task<bool> may_retry_after_loss(session_state& session, server_link& link)
+task<bool> may_retry_after_loss(session_state& session, server_connection& server)
 {
     auto& work = session.work();
     // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
     const bool is_down =
         work.retry_buffer.can_retry() &&
-        co_await is_gone_after_probe(session.client, session.checkout, link.node());
+        co_await is_gone_after_probe(session.client, session.checkout, server.node());
     if (session.client.is_over() || (!is_down && !work.retry_buffer.is_due())) co_return false;
     work.retry_buffer.schedule();
-    drop_connection(session, link);
+    drop_connection(session, server);
     co_return true;
 }
 
 task<> retry_after_loss(session_state& session, relay_state& state, const request_framing& framing)
 {
     session.client.flush();
-    return_queued_to_input(session.client, session.work(), *state.link);
+    return_queued_to_input(session.client, session.work(), *state.server);
     if (has_queued(session.work())) {
-        note_unanswered(session, *state.link);
-        state.now = relay_state::status::link_lost;
+        note_unanswered(session, *state.server);
+        state.now = relay_state::status::connection_lost;
         co_return;
     }
-    if (co_await may_retry_after_loss(session, *state.link))
+    if (co_await may_retry_after_loss(session, *state.server))
         co_await retry(session, state, framing);
     else
-        state.now = relay_state::status::link_lost;
+        state.now = relay_state::status::connection_lost;
 }
 
 /// Serves the next part (segment) of an extended request, or waits once for it or for replies.
 task<> relay_segment(session_state& session, relay_state& state)
 {
     auto& client = session.client;
-    auto& link = *state.link;
-    if (may_take_segment(client, link)) {
-        const auto segment = co_await serve_segment(session, link);
-        if (segment.link != &link || segment.has_arrived)
-            co_return continue_at(state, segment.link);
+    auto& server = *state.server;
+    if (may_take_segment(client, server)) {
+        const auto segment = co_await serve_segment(session, server);
+        if (segment.server != &server || segment.has_arrived)
+            co_return continue_at(state, segment.server);
         if (client.is_over()) {
             state.now = relay_state::status::done;
             co_return;
         }
     }
-    note_waiting(session, link);
-    if (forward_cancel(session, link)) co_return;
+    note_waiting(session, server);
+    if (forward_cancel(session, server)) co_return;
     if (session.work().progress.is_segmented() &&
-        session.stream.has_partial_request(client.input.size()) && may_take_segment(client, link)) {
+        session.stream.has_partial_request(client.input.size()) &&
+        may_take_segment(client, server)) {
         co_await wait_for_rest(session);
         end_wait(session, state);
     } else {
@@ -282,25 +283,25 @@ task<> relay(session_state& session, relay_state& state, const request_framing& 
 {
     always_assert(state.is_running());
     auto& work = session.work();
-    auto& link = *state.link;
+    auto& server = *state.server;
     if ((!session.client.input.is_empty() || work.pipeline) && !session.stream.has_inserted_sync())
         [[unlikely]]
-        send_ahead(session, link, framing);
+        send_ahead(session, server, framing);
     do {
-        if (!pump_request(session, link)) return retry_after_loss(session, state, framing);
-        const bool is_answered = link.ledger.is_idle() && !work.progress.is_open_ended();
+        if (!pump_request(session, server)) return retry_after_loss(session, state, framing);
+        const bool is_answered = server.ledger.is_idle() && !work.progress.is_open_ended();
         if (is_answered || session.client.is_over()) {
             if (work.retry_buffer.is_due()) return retry(session, state, framing);
             state.now = relay_state::status::done;
             return {};
         }
-        if (session.transaction.status() != 'I' && link.node() != session.transaction.node())
+        if (session.transaction.status() != 'I' && server.node() != session.transaction.node())
             suspend_idle_timeout(session);
-        if (work.standby.is_idle() && link.node() == session.transaction.node())
+        if (work.standby.is_idle() && server.node() == session.transaction.node())
             leave_idle_standby(session);
         if (work.progress.is_segmented()) return relay_segment(session, state);
-        note_waiting(session, link);
-    } while (forward_cancel(session, link));
+        note_waiting(session, server);
+    } while (forward_cancel(session, server));
     return {};
 }
 

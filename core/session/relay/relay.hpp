@@ -13,12 +13,12 @@ namespace pgtorii::core {
 struct relay_state {
     enum class status : std::uint8_t {
         running,
-        done,       ///< The request has been answered, or the client is gone.
-        link_lost,  ///< The client has not received an error yet.
+        done,             ///< The request has been answered, or the client is gone.
+        connection_lost,  ///< The client has not received an error yet.
         timed_out,  ///< The client paused too long in mid-request, and has received a FATAL error.
     };
     /// The connection that serves the request. Null if the request failed between two of them.
-    server_link* link;
+    server_connection* server;
     status now = status::running;
 
     bool is_running() const { return now == status::running; }
@@ -40,24 +40,24 @@ void remember_refusal(const session_state& session);
 // Serves an extended request whose parts (segments) may go to different servers. The request
 // changes servers only after the previous one has answered everything without an error.
 
-/// The connection that now serves the request, and whether a segment had arrived. `link` is null if
-/// the rest of the request is dropped and the client has received an error.
+/// The connection that now serves the request, and whether a segment had arrived. `server` is null
+/// if the rest of the request is dropped and the client has received an error.
 struct served_segment {
-    server_link* link = nullptr;
+    server_connection* server = nullptr;
     bool has_arrived = false;
 };
 
 /// Returns true if outstanding replies and unsent bytes leave room for another segment.
-bool may_take_segment(const client& client, const server_link& link);
+bool may_take_segment(const client& client, const server_connection& server);
 /// Serves the next segment of the current request, if it has arrived.
-runtime::task<served_segment> serve_segment(session_state& session, server_link& link);
+runtime::task<served_segment> serve_segment(session_state& session, server_connection& server);
 
 // Forwards the remaining messages of a request as they arrive.
 
 /// Nothing more is sent to a server that owes this many replies.
 inline constexpr std::size_t ledger_size_max = 50'000;
 
-/// Moves all bytes that can be moved now, in both directions. Returns false if `link` is lost.
-bool pump(session_state& session, server_link& link);
+/// Moves all bytes that can be moved now, in both directions. Returns false if `server` is lost.
+bool pump(session_state& session, server_connection& server);
 
 }  // namespace pgtorii::core

@@ -22,31 +22,31 @@ using runtime::task;
 
 namespace {
 
-/// Waits until `link` has answered its part of a request that continues elsewhere. Returns false if
-/// the connection is lost, the server reports an error or asks for COPY data, or the session is
+/// Waits until `server` has answered its part of a request that continues elsewhere. Returns false
+/// if the connection is lost, the server reports an error or asks for COPY data, or the session is
 /// over.
-task<bool> await_segment_replies(session_state& session, server_link& link)
+task<bool> await_segment_replies(session_state& session, server_connection& server)
 {
     auto& client = session.client;
-    if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
-    send_flush(session.home(), session.work(), link);
+    if (server.ledger.is_settled()) co_return !server.ledger.is_skipping();
+    send_flush(session.worker(), session.work(), server);
     bool can_continue = true;
     const auto has_ended = [&] {
-        if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
-        can_continue = pump_replies(session, link) && !client.is_over();
+        if (std::exchange(client.wants_cancel, false)) cancel_statement(session, server);
+        can_continue = pump_replies(session, server) && !client.is_over();
         // After a CopyInResponse, the server waits for the client's next message.
-        return !can_continue || link.ledger.is_settled() || link.ledger.is_skipping() ||
+        return !can_continue || server.ledger.is_settled() || server.ledger.is_skipping() ||
                session.work().progress.is_streaming();
     };
     co_await client.wait_until(has_ended, {.ends_at = interruption::termination});
     // The caller's next pump() detects the loss.
-    if (!can_continue && !client.is_over()) link.residue.add(residue::lost);
-    co_return link.ledger.is_settled() && !link.ledger.is_skipping() && can_continue;
+    if (!can_continue && !client.is_over()) server.residue.add(residue::lost);
+    co_return server.ledger.is_settled() && !server.ledger.is_skipping() && can_continue;
 }
 
 /// Returns a connection for a part of a request that must go to another node. Returns null if the
 /// client has received an error or is gone.
-task<server_link*> connection_for_segment(session_state& session, request_route& route)
+task<server_connection*> connection_for_segment(session_state& session, request_route& route)
 {
     auto* next_connection = session.checkout.connection_to(route.node);
     const bool serves_request = next_connection && next_connection->ledger.awaits_sync() &&
@@ -58,43 +58,44 @@ task<server_link*> connection_for_segment(session_state& session, request_route&
 
 /// Answers a pgtorii command that follows messages for a server. If it fails, the server's part of
 /// the request fails too. An empty `framing` stands for a Query.
-task<> serve_command_segment(session_state& session, server_link& link,
+task<> serve_command_segment(session_state& session, server_connection& server,
                              const request_framing& framing)
 {
     auto& work = session.work();
     work.progress.awaits_bind = false;
-    if (!co_await await_segment_replies(session, link) || !may_take_segment(session.client, link))
+    if (!co_await await_segment_replies(session, server) ||
+        !may_take_segment(session.client, server))
         co_return;
     auto answer = framing.bytes == 0 ? answer_command_query(session)
                                      : answer_command_messages(session, framing);
     if (co_await answer || session.client.is_over()) co_return;
     work.progress.fail();
     session.record.tracker.failed();
-    internal_messages{session.home(), link}
+    internal_messages{session.worker(), server}
         .only_parse("pgtorii: another part of this request has failed")
         .send();
-    work.progress.send_to(link.node());
-    (void)co_await await_segment_replies(session, link);
+    work.progress.send_to(server.node());
+    (void)co_await await_segment_replies(session, server);
 }
 
 }  // namespace
 
-bool may_take_segment(const client& client, const server_link& link)
+bool may_take_segment(const client& client, const server_connection& server)
 {
-    return client.output.is_empty() && link.output.size() < server_link::output_bytes_max &&
-           link.ledger.size() < ledger_size_max && !link.input.is_in_long_message();
+    return client.output.is_empty() && server.output.size() < server_connection::output_bytes_max &&
+           server.ledger.size() < ledger_size_max && !server.input.is_in_long_message();
 }
 
-task<served_segment> serve_segment(session_state& session, server_link& link)
+task<served_segment> serve_segment(session_state& session, server_connection& server)
 {
     auto& client = session.client;
-    const served_segment nothing{&link, false};
-    const served_segment stopped{&link, true};
+    const served_segment nothing{&server, false};
+    const served_segment stopped{&server, true};
     session.work().request.has_waited = false;
-    if (has_pending_state_change(session.work(), link) &&
-        !co_await await_segment_replies(session, link))
+    if (has_pending_state_change(session.work(), server) &&
+        !co_await await_segment_replies(session, server))
         co_return stopped;
-    auto segment = next_segment(session, link);
+    auto segment = next_segment(session, server);
     switch (segment.type) {
     case request_framing::kind::none: co_return nothing;
     case request_framing::kind::broken: client.is_ending = true; co_return nothing;
@@ -105,7 +106,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
     default: break;
     }
     if (segment.bytes == 0 && is_command_query(client)) {
-        co_await serve_command_segment(session, link, segment);
+        co_await serve_command_segment(session, server, segment);
         co_return stopped;
     }
     session.causal.take_ticket(session.record.tracker);
@@ -113,7 +114,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
     auto route = analyze_and_route(session, segment);
     if (must_wait(session, route)) {
         // An error from the wait must not overtake the replies to earlier messages.
-        if (!co_await await_segment_replies(session, link)) co_return stopped;
+        if (!co_await await_segment_replies(session, server)) co_return stopped;
         route = co_await wait_to_route(session, segment);
         if (client.is_over()) co_return nothing;
         if (client.wants_cancel) {
@@ -122,33 +123,34 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
             co_return served_segment{};
         }
     }
-    if (route.choice.reason == routing::reason::portal_place && route.node != link.node() &&
-        !link.ledger.is_settled() && !link.ledger.is_skipping() && !link.ledger.is_copying_in()) {
+    if (route.choice.reason == routing::reason::portal_place && route.node != server.node() &&
+        !server.ledger.is_settled() && !server.ledger.is_skipping() &&
+        !server.ledger.is_copying_in()) {
         // An unanswered COMMIT or ROLLBACK may close the portal, so the next call routes it again.
         session.work().portals.rewind();
         session.work().names.rewind();
-        (void)co_await await_segment_replies(session, link);
+        (void)co_await await_segment_replies(session, server);
         co_return stopped;
     }
     if (session.work().request.is_command) {
-        co_await serve_command_segment(session, link, segment);
+        co_await serve_command_segment(session, server, segment);
         co_return stopped;
     }
     client.log_input(segment.bytes);
-    if (std::exchange(session.work().progress.awaits_bind, false) && !link.ledger.is_skipping()) {
+    if (std::exchange(session.work().progress.awaits_bind, false) && !server.ledger.is_skipping()) {
         // After a cache hit only the Sync is left, which the next call serves.
-        if (co_await session.cached_reads.answer_after_describe(segment, route, link))
+        if (co_await session.cached_reads.answer_after_describe(segment, route, server))
             co_return stopped;
         if (client.is_over()) co_return nothing;
     }
-    auto* next_connection = &link;
+    auto* next_connection = &server;
     // After an error only the Sync is left, which must go to this server. So must every message
     // during COPY FROM STDIN.
-    if (link.ledger.is_skipping() || link.ledger.is_copying_in()) route.node = link.node();
-    if (route.node != link.node()) {
+    if (server.ledger.is_skipping() || server.ledger.is_copying_in()) route.node = server.node();
+    if (route.node != server.node()) {
         // Wait for this server before changing to another. After an error, the rest of the request
         // is dropped.
-        if (!co_await await_segment_replies(session, link)) co_return stopped;
+        if (!co_await await_segment_replies(session, server)) co_return stopped;
         if (segment.bytes == 0) require_statements_of_query(session);
         const auto wanted_at = session.now();
         next_connection = co_await connection_for_segment(session, route);
@@ -159,10 +161,10 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
             co_return served_segment{};
         }
     }
-    if (may_conflict(session) && !link.ledger.is_skipping() && !link.ledger.is_copying_in() &&
+    if (may_conflict(session) && !server.ledger.is_skipping() && !server.ledger.is_copying_in() &&
         conflict_of(session, segment, *next_connection)) {
         // The error must not overtake the replies to earlier messages.
-        if (!co_await await_segment_replies(session, link)) co_return stopped;
+        if (!co_await await_segment_replies(session, server)) co_return stopped;
         if (refuse_conflict(session, segment, *next_connection)) {
             co_await fail_segment(session, segment.is_whole);
             co_return served_segment{};

@@ -21,41 +21,41 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Prepares `link` for a Query inside an extended request, so that the statement names in it refer
-/// to this session's statements.
-void prepare_embedded_query(session_state& session, server_link& link)
+/// Prepares `server` for a Query inside an extended request, so that the statement names in it
+/// refer to this session's statements.
+void prepare_embedded_query(session_state& session, server_connection& server)
 {
     auto& work = session.work();
-    if (link.ledger.is_skipping() || session.transaction.status() == 'E') return;
+    if (server.ledger.is_skipping() || session.transaction.status() == 'E') return;
     for (const auto& name :
-         foreign_statements(session.record, session.checkout, work, link, *work.request.facts))
-        internal_messages{session.home(), link}.drop_statement(name).send();
+         foreign_statements(session.record, session.checkout, work, server, *work.request.facts))
+        internal_messages{session.worker(), server}.drop_statement(name).send();
     if (needs_earlier_snapshot(session.record, session.transaction, *work.request.facts))
-        take_snapshot_in_request(session.home(), link);
-    if (must_discard_sequences(session, link, work.request.facts))
-        discard_sequences_in_request(session.home(), link);
+        take_snapshot_in_request(session.worker(), server);
+    if (must_discard_sequences(session, server, work.request.facts))
+        discard_sequences_in_request(session.worker(), server);
     work.needed_statements.clear();
     for (const auto& each : work.request.facts->statements)
         require_named_statements(session.client, session.record, work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
-        if (lacks_statement(session.record, link, *each, each->name))
-            replay_in_request(session, link, *each);
+        if (lacks_statement(session.record, server, *each, each->name))
+            replay_in_request(session, server, *each);
     }
 }
 
 /// Sends the part that has arrived of a Query inside an extended request, which ends that request.
 /// Returns false if the Query must wait.
-bool forward_query(session_state& session, server_link& link, const request_framing& query)
+bool forward_query(session_state& session, server_connection& server, const request_framing& query)
 {
     auto& work = session.work();
     auto& client = session.client;
     const auto bytes = client.input.bytes().first(query.bytes);
     if (is_command_query(client)) {
-        work.progress.send_to(link.node());
+        work.progress.send_to(server.node());
         work.progress.continue_in_segments(true);
         return false;
     }
-    work.request.facts = session.home().unreadable_facts;
+    work.request.facts = session.worker().unreadable_facts;
     if (const auto sql = whole_query_text(bytes);
         sql && analyze(client, work, *sql)->uses_process_ids) {
         session.ids().look_up_for_query(*sql);
@@ -63,13 +63,13 @@ bool forward_query(session_state& session, server_link& link, const request_fram
         if (session.awaits_session_lookup()) return false;
     }
     client.log_received(bytes);
-    if (session.checkout.links.size() > 1) end_request_elsewhere(session, &link);
-    prepare_embedded_query(session, link);
+    if (session.checkout.connections.size() > 1) end_request_elsewhere(session, &server);
+    prepare_embedded_query(session, server);
     work.request.reason = routing::reason::multi_statement;
     work.progress.statement_index = 0;
     work.progress.has_embedded_query = true;
     work.commit.give_up();
-    send_query(session, link, query, bytes);
+    send_query(session, server, query, bytes);
     client.input.consume(query.bytes);
     return true;
 }
@@ -88,7 +88,7 @@ std::size_t needed_bytes(const client& client, protocol::frame_header header)
 }
 
 /// Ends the session if the message violates the protocol, and returns true then.
-bool refuse_if_invalid(session_state& session, const server_link& link,
+bool refuse_if_invalid(session_state& session, const server_connection& server,
                        protocol::frame_header header)
 {
     constexpr std::string_view types_during_copy = "dcfHSX";
@@ -98,8 +98,8 @@ bool refuse_if_invalid(session_state& session, const server_link& link,
     // run the message, which would belong to no request: its replies and its effects on the session
     // could reach the next client.
     const auto& progress = session.work().progress;
-    const bool is_in_copy = link.ledger.awaits_copy_data() || progress.is_query() ||
-                            (progress.has_failed() && link.ledger.may_have_ignored_syncs());
+    const bool is_in_copy = server.ledger.awaits_copy_data() || progress.is_query() ||
+                            (progress.has_failed() && server.ledger.may_have_ignored_syncs());
     const bool interrupts_copy =
         is_in_copy && types_during_copy.find(header.type) == std::string_view::npos;
     if (!is_malformed && !interrupts_copy) return false;
@@ -117,7 +117,7 @@ bool refuse_if_invalid(session_state& session, const server_link& link,
 }
 
 /// Forwards all buffered CopyData messages at once.
-void forward_copy_data(client& client, client_stream& stream, server_link& link,
+void forward_copy_data(client& client, client_stream& stream, server_connection& server,
                        protocol::frame_header first)
 {
     const auto buffered = client.input.bytes();
@@ -130,14 +130,15 @@ void forward_copy_data(client& client, client_stream& stream, server_link& link,
         ++client.copy_data_count;
     }
     const auto available = std::min(length, buffered.size());
-    link.send(buffered.first(available));
+    server.send(buffered.first(available));
     stream.begin_streaming(length - available);
     client.input.consume(available);
 }
 
 /// Forwards one message of an unfinished request. Returns false if the message ends the session or
 /// must wait.
-bool forward_message(session_state& session, server_link& link, protocol::frame_header header)
+bool forward_message(session_state& session, server_connection& server,
+                     protocol::frame_header header)
 {
     auto& work = session.work();
     auto& client = session.client;
@@ -145,7 +146,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     const auto available = std::min(buffered.size(), header.total());
     const bool is_whole = available == header.total();
     // Small messages accumulate in the output buffer, and are sent with one system call.
-    const server_link::scoped_cork cork{link};
+    const server_connection::scoped_cork cork{server};
     work.request.catalog_revision = client.catalog().revision();
     switch (header.type) {
     case 'X':
@@ -155,13 +156,13 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     case 'c':
     case 'f':
         client.log_input(available);
-        link.ledger.copy_ended();
+        server.ledger.copy_ended();
         if (work.progress.is_query() && is_whole) work.progress.end_query();
-        link.send(buffered.first(available));
+        server.send(buffered.first(available));
         break;
     case 'Q':
         return forward_query(
-            session, link,
+            session, server,
             {.type = request_framing::kind::query, .bytes = available, .is_whole = is_whole});
     default: {
         if (work.progress.is_query()) {
@@ -175,9 +176,9 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         } else {
             item = decode_message_head(client, session.record, work, header);
         }
-        if (is_whole && !link.ledger.awaits_copy_data() && is_for_command(work, item))
+        if (is_whole && !server.ledger.awaits_copy_data() && is_for_command(work, item))
             [[unlikely]] {
-            work.progress.send_to(link.node());
+            work.progress.send_to(server.node());
             work.progress.continue_in_segments(true);
             return false;
         }
@@ -185,8 +186,8 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         client.log_input(available);
         if (work.progress.has_executed) item.reason = routing::reason::multi_statement;
         apply_message(work, item);
-        work.portals.place(link.node());
-        send_message(session, link, item, buffered);
+        work.portals.place(server.node());
+        send_message(session, server, item, buffered);
         // Like a Query, a FunctionCall ends its request with its last byte.
         if (header.type == 'F' && !is_whole) work.progress.sent_query(true);
         break;
@@ -199,15 +200,16 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
 
 /// Forwards the client's messages of an unfinished request: the rest of a long statement, streamed
 /// extended messages, or COPY data. Returns true if it has made progress.
-bool forward_client(session_state& session, server_link& link)
+bool forward_client(session_state& session, server_connection& server)
 {
     auto& work = session.work();
     auto& client = session.client;
     auto& stream = session.stream;
     bool has_read = false;
     bool has_progressed = false;
-    while (work.progress.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
-           link.ledger.size() < ledger_size_max && !client.is_gone) {
+    while (work.progress.is_open_ended() &&
+           server.output.size() < server_connection::output_bytes_max &&
+           server.ledger.size() < ledger_size_max && !client.is_gone) {
         const auto buffered = client.input.bytes();
         if (const auto count = stream.take_dropped(buffered.size())) {
             client.input.consume(count);
@@ -215,27 +217,27 @@ bool forward_client(session_state& session, server_link& link)
         }
         if (stream.streaming_bytes() > 0 && !buffered.empty()) {
             const auto count = std::min(stream.streaming_bytes(), buffered.size());
-            link.send(buffered.first(count));
+            server.send(buffered.first(count));
             stream.note_streamed(count);
             read_long_text(session, buffered.first(count));
             client.input.consume(count);
             has_progressed = true;
             if (stream.streaming_bytes() == 0 && work.progress.is_query() &&
-                !link.ledger.awaits_copy_data())
+                !server.ledger.awaits_copy_data())
                 work.progress.end_query();
             continue;
         }
         const auto header = protocol::peek_header(buffered);
-        if (header && refuse_if_invalid(session, link, *header)) break;
+        if (header && refuse_if_invalid(session, server, *header)) break;
         // The server would skip the message. Dropping it here bounds the memory for a client that
         // keeps sending after an error.
-        if (header && link.ledger.is_skipping() && header->type != 'S' && header->type != 'X') {
+        if (header && server.ledger.is_skipping() && header->type != 'S' && header->type != 'X') {
             stream.drop(header->total());
             continue;
         }
         if (header && depends_on_session_state(header->type) &&
-            has_pending_state_change(work, link)) {
-            send_flush(session.home(), work, link);
+            has_pending_state_change(work, server)) {
+            send_flush(session.worker(), work, server);
             break;
         }
         const auto needed = header ? needed_bytes(client, *header) : protocol::frame_header::size;
@@ -246,26 +248,27 @@ bool forward_client(session_state& session, server_link& link)
             continue;
         }
         if (header->type == 'd') {
-            forward_copy_data(client, stream, link, *header);
-        } else if (!forward_message(session, link, *header)) {
+            forward_copy_data(client, stream, server, *header);
+        } else if (!forward_message(session, server, *header)) {
             break;
         }
         has_progressed = true;
     }
     // Flush every connection, because a Sync may be queued on the others too. pump() sends any
     // remainder.
-    for (const auto& each : session.checkout.links) (void)each->flush();
+    for (const auto& each : session.checkout.connections) (void)each->flush();
     return has_progressed;
 }
 
 }  // namespace
 
-bool pump(session_state& session, server_link& link)
+bool pump(session_state& session, server_connection& server)
 {
     const auto& progress = session.work().progress;
-    return pump_connection(session, link, [&] {
-        return progress.is_streaming() && link.output.size() < server_link::output_bytes_max &&
-               forward_client(session, link);
+    return pump_connection(session, server, [&] {
+        return progress.is_streaming() &&
+               server.output.size() < server_connection::output_bytes_max &&
+               forward_client(session, server);
     });
 }
 

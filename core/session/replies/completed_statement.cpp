@@ -24,9 +24,9 @@ void note_cursor(session_state& session, std::string_view name, std::string_view
     session.work().portals.close_cursor(significant_part(name));
     if (!name.empty()) return;
     // Close the portals on standbys too, so that their names can be reused.
-    for (const auto& link : session.checkout.links) {
-        if (link->residue.has(residue::read_transaction) && link->ledger.is_idle())
-            send_internal_query(session.home(), *link, "CLOSE ALL");
+    for (const auto& server : session.checkout.connections) {
+        if (server->residue.has(residue::read_transaction) && server->ledger.is_idle())
+            send_internal_query(session.worker(), *server, "CLOSE ALL");
     }
 }
 
@@ -56,7 +56,7 @@ void note_published(const client& client, const session_record& record)
                            config::write_effect::dml_adaptive_global;
     if (is_wanted)
         client.cluster().tables.note(client.database(), record.tracker.published(),
-                                     client.home.loop.now());
+                                     client.worker.loop.now());
 }
 
 /// Describes what a request has done to the transaction.
@@ -76,11 +76,11 @@ void end_for_portals_and_settings(session_settings& settings, session_work& work
 }
 
 /// Returns true if a catalog check must follow.
-bool end_for_catalog(session_state& session, server_link& link, transaction_outcome outcome)
+bool end_for_catalog(session_state& session, server_connection& server, transaction_outcome outcome)
 {
     auto& effects = session.effects;
     const bool needs_check = outcome.has_ended && outcome.is_main && effects.need_review() &&
-                             review_transaction_effects(session, link, outcome.status);
+                             review_transaction_effects(session, server, outcome.status);
     if (effects.catalog.has_ddl()) [[unlikely]]
         publish_ddl(session, outcome.has_ended, outcome.status);
     else if (outcome.has_ended)
@@ -93,14 +93,16 @@ void end_for_causal_reads(session_state& session, transaction_outcome outcome)
     session.writes.publish();
     if (!outcome.has_ended) return;
     // After AND CHAIN, the request's other statements may be in the new transaction.
-    if (outcome.status == 'I' || session.record.tracker.unit_is_single()) session.writes.forget();
+    if (outcome.status == 'I' || session.record.tracker.request_is_single())
+        session.writes.forget();
 }
 
-void end_on_standbys(session_home& home, const checkout& checkout, const server_link& ended)
+void end_on_standbys(worker_context& worker, const checkout& checkout,
+                     const server_connection& ended)
 {
-    for (const auto& each : checkout.links) {
+    for (const auto& each : checkout.connections) {
         if (each->residue.has(residue::read_transaction) && each.get() != &ended)
-            roll_back_on_standby(home, *each);
+            roll_back_on_standby(worker, *each);
     }
 }
 
@@ -116,8 +118,9 @@ void apply_assignments(session_state& session, std::span<const routing::assignme
     }
 }
 
-void apply_effects(session_state& session, server_link& link, const routing::statement_facts& facts,
-                   std::string_view text, std::string_view tag)
+void apply_effects(session_state& session, server_connection& server,
+                   const routing::statement_facts& facts, std::string_view text,
+                   std::string_view tag)
 {
     auto& work = session.work();
     auto& record = session.record;
@@ -135,25 +138,25 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
             work.progress.settings_changed = true;
         }
         work.progress.has_ended_transaction = true;
-        work.portals.forget_elsewhere(link.node());
+        work.portals.forget_elsewhere(server.node());
         break;
     case statement_kind::rollback:
         if (const auto lost = session.transaction.take_end())
             (void)take_loss_error(session.client, *lost);
         record.settings.rolled_back();
         work.progress.has_ended_transaction = true;
-        work.portals.forget_elsewhere(link.node());
+        work.portals.forget_elsewhere(server.node());
         break;
     // The rollback may have closed portals on this server, so treat them as unknown. A standby
     // closes its own when it replays the command.
-    case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
+    case statement_kind::rollback_to_savepoint: work.portals.forget(server.node()); break;
     case statement_kind::cursor: note_cursor(session, facts.name, tag); break;
     case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
     case statement_kind::load: makes_state = true; break;
     case statement_kind::prepare:
         // A Bind and Execute of the prepared statement have the same analysis, but another command
         // tag.
-        if (tag == "PREPARE") note_prepared(session.client, record, link, facts.name, text);
+        if (tag == "PREPARE") note_prepared(session.client, record, server, facts.name, text);
         break;
     case statement_kind::execute:
         if (const auto run = record.prepared.find(facts.name); run && run->is_sql)
@@ -164,23 +167,23 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
             session.effects.catalog.note_new_defaults();
         break;
     case statement_kind::deallocate:
-        forget_statements(record, session.checkout, work, link, facts.name);
+        forget_statements(record, session.checkout, work, server, facts.name);
         break;
     case statement_kind::discard:
         if (facts.name != "plans") break;
-        link.note_plans_discarded();
+        server.note_plans_discarded();
         record.prepared.note_plans_discarded();
         break;
     default: break;
     }
     if (facts.change == routing::setting_change::discard_all) {
-        forget_statements(record, session.checkout, work, link, {});
-        session.checkout.sequences.forget(session.checkout.links);
+        forget_statements(record, session.checkout, work, server, {});
+        session.checkout.sequences.forget(session.checkout.connections);
         session.pinning.doubt_state();
         // A later statement of the same request may have pinned the session again.
         if (!work.progress.pins) session.pinning.unpin();
-        if (record.tracker.unit_is_single()) {
-            link.residue.remove(residue::unknown_state);
+        if (record.tracker.request_is_single()) {
+            server.residue.remove(residue::unknown_state);
             session.effects.note_discard_all();
         }
     }
@@ -198,8 +201,8 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     }
     record.tracker.completed(facts, tag);
     work.reads.completed(facts);
-    pin_for_completed(session, link, facts, makes_state);
-    pin_for_unparsed_text(session, link, facts);
+    pin_for_completed(session, server, facts, makes_state);
+    pin_for_unparsed_text(session, server, facts);
     if (facts.change != routing::setting_change::none)
         note_setting(session, facts.change, facts.name);
     record.settings.completed(facts, text, true);
@@ -217,7 +220,8 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
         leave_standby(session);
 }
 
-bool apply_transaction_status(session_state& session, server_link& link, char status, bool is_main)
+bool apply_transaction_status(session_state& session, server_connection& server, char status,
+                              bool is_main)
 {
     auto& work = session.work();
     auto& client = session.client;
@@ -227,30 +231,30 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
                                           status == 'I' || work.progress.has_ended_transaction,
                                       .is_main = is_main};
     // Publish the writes for causal reads first, because end_for_catalog() may widen them.
-    if (outcome.has_ended || record.tracker.unit_may_commit())
+    if (outcome.has_ended || record.tracker.request_may_commit())
         end_for_causal_reads(session, outcome);
     // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.
-    if (!outcome.has_ended && record.tracker.unit_may_commit() &&
+    if (!outcome.has_ended && record.tracker.request_may_commit() &&
         session.effects.catalog.may_have_changed()) [[unlikely]]
         session.cluster().note_possible_ddl(client.catalog());
     if (outcome.has_ended) {
         work.standby.clear();
         // With more statements, the DDL may belong to the next transaction, or to an earlier one.
-        if (record.tracker.unit_is_single())
-            work.altering.finish(record.tracker.unit_may_commit() && !work.progress.has_failed() &&
-                                 record.tracker.status() != 'E');
+        if (record.tracker.request_is_single())
+            work.altering.finish(record.tracker.request_may_commit() &&
+                                 !work.progress.has_failed() && record.tracker.status() != 'E');
     }
     const bool was_in_block = record.tracker.status() != 'I';
     record.tracker.ready(status);
-    if (!was_in_block) session.transaction.begin_on(link.node());
+    if (!was_in_block) session.transaction.begin_on(server.node());
     // PostgreSQL 18 reports status T for a Query inside a pipeline. A Sync after that leaves its
     // process in a state in which the next statement fails.
     if (work.progress.has_embedded_query && !was_in_block && status == 'T')
-        link.residue.add(residue::permanent_state);
+        server.residue.add(residue::permanent_state);
 
     const auto version_before = record.settings.version();
     if (status == 'I') end_for_portals_and_settings(record.settings, work);
-    const bool needs_check = end_for_catalog(session, link, outcome);
+    const bool needs_check = end_for_catalog(session, server, outcome);
     if (outcome.has_ended && !needs_check) session.writes.release_cache();
 
     // RESET has not changed application_name on the server, so no ParameterStatus has arrived.
@@ -259,21 +263,21 @@ bool apply_transaction_status(session_state& session, server_link& link, char st
     if (!record.tracker.published().is_empty()) note_published(client, record);
     // No server has run the end of a deferred transaction.
     const bool has_run_change = work.progress.settings_changed && work.progress.node() >= 0;
-    if ((has_run_change || (is_main && link.settings_version == version_before)) &&
-        link.settings_version != record.settings.version()) {
-        link.settings_version = record.settings.version();
-        link.settings = record.settings.link_settings();
+    if ((has_run_change || (is_main && server.settings_version == version_before)) &&
+        server.settings_version != record.settings.version()) {
+        server.settings_version = record.settings.version();
+        server.settings = record.settings.link_settings();
     }
     work.progress.settings_changed = false;
     if (was_in_block && outcome.has_ended) {
         session.transaction.end_block();
-        end_on_standbys(session.home(), session.checkout, link);
+        end_on_standbys(session.worker(), session.checkout, server);
     }
     if (record.tracker.is_pinned() || !record.settings.is_certain() || session.pinning.is_listed())
         [[unlikely]]
         show_read_pin(session);
     if (is_main && !record.settings.is_certain_after_rollback()) [[unlikely]]
-        session.pinning.note_state("settings that cannot be replayed", link.node());
+        session.pinning.note_state("settings that cannot be replayed", server.node());
     if (work.progress.has_signaled() && session.transaction.is_in_request() &&
         !work.progress.is_open_ended()) {
         work.held.hold_for(held_replies::signals);

@@ -30,24 +30,24 @@ void drop_last_description(held_replies& held)
 
 /// Completes the transaction ID query when its row arrives, or at any error, after which the server
 /// may skip it.
-void note_mark(session_work& work, server_link& link, char type, std::span<const std::byte> body,
-               const protocol::step& reply)
+void note_mark(session_work& work, server_connection& server, char type,
+               std::span<const std::byte> body, const protocol::step& reply)
 {
     const bool is_mark = reply.consumer == consumer::commit_mark;
-    if (!work.commit.awaits_mark() || link.node() != work.progress.node() ||
+    if (!work.commit.awaits_mark() || server.node() != work.progress.node() ||
         reply.consumer == consumer::counter_baseline)
         return;
     if (!reply.failed && !(is_mark && (type == 'D' || type == 'C'))) return;
     work.commit.on_mark(type == 'D' ? commit_mark::read(body) : std::nullopt);
-    link.stop_withholding();
+    server.stop_withholding();
 }
 
 constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
 
-bool may_wait_for_standbys(session_state& session, const server_link& link)
+bool may_wait_for_standbys(session_state& session, const server_connection& server)
 {
-    return session.cluster().view->is_synchronous && session.record.tracker.unit_may_commit() &&
-           session.is_main(link) && !session.work().internal.is_reading();
+    return session.cluster().view->is_synchronous && session.record.tracker.request_may_commit() &&
+           session.is_main(server) && !session.work().internal.is_reading();
 }
 
 }  // namespace
@@ -64,14 +64,14 @@ void hold_replies(client& client, session_work& work, std::string_view replies)
         forbid_retry(client, work);
 }
 
-bool take_marked_reply(session_state& session, server_link& link,
+bool take_marked_reply(session_state& session, server_connection& server,
                        std::span<const std::byte> message, const protocol::step& reply,
                        bool is_for_client)
 {
     auto& work = session.work();
     const auto header = *protocol::peek_header(message);
     const char type = header.type;
-    note_mark(work, link, type, message.subspan(protocol::frame_header::size), reply);
+    note_mark(work, server, type, message.subspan(protocol::frame_header::size), reply);
     if (reply.consumer == consumer::converted_query && (type == '1' || type == '2' || type == 'n'))
         return false;
     const auto substitute = work.held.take_substitute();
@@ -124,24 +124,24 @@ void drop_marked_results(session_work& work)
     if (!work.held.holds_all()) work.held.discard();
 }
 
-void note_cancel_sent(session_state& session, const server_link& link)
+void note_cancel_sent(session_state& session, const server_connection& server)
 {
-    if (may_wait_for_standbys(session, link))
+    if (may_wait_for_standbys(session, server))
         session.work().progress.commit_wait.note(commit_wait::sign::cancel_sent);
 }
 
-void cancel_statement(session_state& session, server_link& link)
+void cancel_statement(session_state& session, server_connection& server)
 {
-    note_cancel_sent(session, link);
+    note_cancel_sent(session, server);
     // The server may have reached any of the queued requests.
     if (session.work().pipeline) session.work().pipeline->note_cancel();
-    session.checkout.cancel(link);
+    session.checkout.cancel(server);
 }
 
-void note_slow_commit(session_state& session, const server_link& link)
+void note_slow_commit(session_state& session, const server_connection& server)
 {
-    if (session.now() - link.last_request_at >= fixed_limits.slow_commit &&
-        may_wait_for_standbys(session, link))
+    if (session.now() - server.last_request_at >= fixed_limits.slow_commit &&
+        may_wait_for_standbys(session, server))
         session.work().progress.commit_wait.note(commit_wait::sign::slow);
 }
 

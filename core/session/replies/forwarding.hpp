@@ -44,7 +44,7 @@ inline void pass(session_state& session, std::span<const std::byte> replies)
 
 /// Holds or forwards a reply that has been applied to the session. `message` is only the beginning
 /// of a long reply. Returns true if the client receives the reply, including its remainder.
-bool take_marked_reply(session_state& session, server_link& link,
+bool take_marked_reply(session_state& session, server_connection& server,
                        std::span<const std::byte> message, const protocol::step& reply,
                        bool is_for_client);
 /// Sends the held results before an error, without the CommandComplete that it replaces.
@@ -72,17 +72,17 @@ inline void report_rollback(client& client, session_work& work, int node)
 }
 
 // Holds back the success of a commit whose wait for synchronous standbys may have been canceled.
-// finish/commit_barrier.hpp then sends either that success or an error.
+// confirm_commit() then sends either that success or an error.
 
-/// Forwards the client's cancel request for the statement that runs on `link`.
-void cancel_statement(session_state& session, server_link& link);
+/// Forwards the client's cancel request for the statement that runs on `server`.
+void cancel_statement(session_state& session, server_connection& server);
 
 /// Records that a cancel request may hit the commit of the current request.
-void note_cancel_sent(session_state& session, const server_link& link);
+void note_cancel_sent(session_state& session, const server_connection& server);
 
 /// Records that a synchronous commit has been slow, so that its wait for standbys may have been
 /// canceled unnoticed. Call it before reading replies.
-void note_slow_commit(session_state& session, const server_link& link);
+void note_slow_commit(session_state& session, const server_connection& server);
 
 /// Decides whether a reply must be held back until the standbys confirm the commit. `message` may
 /// be only its beginning. Returns true if `earlier`, the unsent replies before this one, has been

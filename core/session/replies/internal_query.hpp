@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/session_state.hpp"
 
@@ -16,43 +16,43 @@ namespace pgtorii::core {
 /// Reads the replies to internal messages until all have come, `must_stop` returns true, or the
 /// wait is interrupted. In the last two cases the result is a failure, and the connection is
 /// broken.
-runtime::task<query_result> collect_result(session_state& session, server_link& link,
+runtime::task<query_result> collect_result(session_state& session, server_connection& server,
                                            interruption ends_at,
                                            std::function<bool()> must_stop = {});
 
 /// Waits for all internal replies, and counts their time.
-runtime::task<query_result> finish_internal(session_state& session, server_link& link,
+runtime::task<query_result> finish_internal(session_state& session, server_connection& server,
                                             query_purpose purpose = query_purpose::session_setup);
 /// Runs a query and waits for its end.
-runtime::task<query_result> run_internal(session_state& session, server_link& link,
+runtime::task<query_result> run_internal(session_state& session, server_connection& server,
                                          std::string_view sql,
                                          query_purpose purpose = query_purpose::session_setup);
 /// Runs a query of a session state check, unless its value has been fetched ahead. Returns
 /// nullopt if it fails.
-runtime::task<std::optional<std::string>> run_state_query(session_state& session, server_link& link,
-                                                          std::string_view sql);
+runtime::task<std::optional<std::string>>
+run_state_query(session_state& session, server_connection& server, std::string_view sql);
 
-/// Returns true if a deferred BEGIN may be sent on `link`. A switchover waits for such a
+/// Returns true if a deferred BEGIN may be sent on `server`. A switchover waits for such a
 /// transaction, but none may begin on a former primary.
-bool may_begin_on(const cluster_context& cluster, const server_link& link);
+bool may_begin_on(const cluster_context& cluster, const server_connection& server);
 
-/// Begins the session's transaction on `link` unless it is open there, and replays the
+/// Begins the session's transaction on `server` unless it is open there, and replays the
 /// transaction's settings that the connection lacks. Returns false if the server rejects any of
 /// that.
-runtime::task<bool> replay_transaction(session_state& session, server_link& link);
+runtime::task<bool> replay_transaction(session_state& session, server_connection& server);
 
 /// Begins a transaction with the modes of the session's, and fails it with an error that gives
 /// `reason` in the server's log. Returns false if the server has no failed transaction then.
-runtime::task<bool> begin_failed_transaction(session_state& session, server_link& link,
+runtime::task<bool> begin_failed_transaction(session_state& session, server_connection& server,
                                              std::string_view reason);
 /// Fails the open transaction with such an error, which has no other effect.
-runtime::task<bool> provoke_error(session_state& session, server_link& link,
+runtime::task<bool> provoke_error(session_state& session, server_connection& server,
                                   std::string_view reason);
 
 /// Replays on the primary a read-only transaction that has lost its server. Returns false if that
 /// fails, if the transaction is not READ COMMITTED, or if it may have written unnoticed because of
 /// DDL.
-runtime::task<bool> resume_displaced(session_state& session, server_link& link);
+runtime::task<bool> resume_displaced(session_state& session, server_connection& server);
 
 // Identifies the run (the time between two restarts) of the primary that a connection leads to, for
 // resolve_commits.
@@ -60,20 +60,20 @@ runtime::task<bool> resume_displaced(session_state& session, server_link& link);
 /// Returns true if the primary's current run must be queried before the next transaction on this
 /// connection.
 inline bool lacks_primary_run(const client& client, const checkout& checkout,
-                              const server_link& link)
+                              const server_connection& server)
 {
-    return client.settings->resolve_commits && !link.run && link.status == 'I' &&
-           link.node() == checkout.main_node() && !checkout.is_exclusive &&
-           client.home.loop.now() >= link.next_run_query_at;
+    return client.settings->resolve_commits && !server.run && server.status == 'I' &&
+           server.node() == checkout.main_node() && !checkout.is_exclusive &&
+           client.worker.loop.now() >= server.next_run_query_at;
 }
 
 /// Parses the identity of the primary's run (since its last start or promotion) from the result of
 /// its query. Returns nullopt if that has failed.
-std::optional<primary_run> read_primary_run(session_state& session, const server_link& link,
+std::optional<primary_run> read_primary_run(session_state& session, const server_connection& server,
                                             const query_result& result);
 
-/// Queries the primary's run and stores it in `link`, or logs why commits cannot be resolved.
+/// Queries the primary's run and stores it in `server`, or logs why commits cannot be resolved.
 /// Returns false if the connection is lost.
-runtime::task<bool> query_primary_run(session_state& session, server_link& link);
+runtime::task<bool> query_primary_run(session_state& session, server_connection& server);
 
 }  // namespace pgtorii::core

@@ -87,7 +87,7 @@ constexpr bool is_inspected(char type)
 }
 
 /// Records the result type from a RowDescription or NoData.
-void note_described(session_work& work, server_link& link, char type,
+void note_described(session_work& work, server_connection& server, char type,
                     std::span<const std::byte> body, const protocol::step& reply)
 {
     using protocol::expected_kind;
@@ -105,9 +105,9 @@ void note_described(session_work& work, server_link& link, char type,
     work.pending.answered(reply, [&](const prepared_ptr& statement) {
         if (!statement || statement->name.empty() || reply.swallowed) return;
         statement->shape = shape();
-        statement->described_on = link.connected_at;
-        const auto entry = link.statements.find(statement->link_name());
-        if (entry != link.statements.end() && entry->second.id == statement->id)
+        statement->described_on = server.connected_at;
+        const auto entry = server.statements.find(statement->link_name());
+        if (entry != server.statements.end() && entry->second.id == statement->id)
             entry->second.shape = statement->shape;
     });
 }
@@ -135,14 +135,14 @@ bool reports_reset(session_work& work, const protocol::step& reply)
 /// Handles a ParameterStatus for application_name, which is not kept in session_settings. On a
 /// shared connection RESET restores the name of the client that opened it, and the server reports
 /// every change anyway. Returns true to forward the message.
-bool on_application_name(session_state& session, server_link& link, std::string_view value,
+bool on_application_name(session_state& session, server_connection& server, std::string_view value,
                          const protocol::step& reply)
 {
     auto& client = session.client;
     auto& work = session.work();
-    link.application_name = value;
+    server.application_name = value;
     if ((work.internal.is_reading() && !work.internal.reports_parameters()) ||
-        &link != session.checkout.main_connection())
+        &server != session.checkout.main_connection())
         return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;
@@ -156,15 +156,15 @@ bool on_application_name(session_state& session, server_link& link, std::string_
 
 /// Gives a session's own notifications the process ID that its client received at login. Returns
 /// true to forward the message unchanged.
-bool on_notification(const client& client, session_work& work, const server_link& link,
+bool on_notification(const client& client, session_work& work, const server_connection& server,
                      std::span<const std::byte> body)
 {
-    if (body.size() < sizeof link.backend_pid) return true;
+    if (body.size() < sizeof server.backend_pid) return true;
     const auto sender = protocol::read_uint32(body.data());
     note_notified_write(client, sender);
-    if (sender != link.backend_pid && sender != client.pid) return true;
+    if (sender != server.backend_pid && sender != client.pid) return true;
     // Another sender that happens to have the client's process ID is given a different one.
-    const auto shown = sender == link.backend_pid ? client.pid : link.backend_pid;
+    const auto shown = sender == server.backend_pid ? client.pid : server.backend_pid;
     const std::array number{std::byte(shown >> 24), std::byte(shown >> 16), std::byte(shown >> 8),
                             std::byte(shown)};
     protocol::message_buffer replacement;
@@ -176,15 +176,15 @@ bool on_notification(const client& client, session_work& work, const server_link
 
 /// Handles a ParameterStatus. Returns true to forward it, unless an internal query has caused it or
 /// it only shows that the server is a standby.
-bool on_parameter(session_state& session, server_link& link, std::span<const std::byte> body,
-                  const protocol::step& reply)
+bool on_parameter(session_state& session, server_connection& server,
+                  std::span<const std::byte> body, const protocol::step& reply)
 {
     const auto parameter = protocol::read_parameter_status(body);
     if (!parameter) return false;
     if (parameter->name == "application_name")
-        return on_application_name(session, link, parameter->value, reply);
-    link.may_have_odd_settings = true;
-    session.checkout.note_role(link.node(), parameter->name, parameter->value);
+        return on_application_name(session, server, parameter->value, reply);
+    server.may_have_odd_settings = true;
+    session.checkout.note_role(server.node(), parameter->name, parameter->value);
     // At any Sync, even an internal one, the server reports changes made by the client's
     // statements.
     const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
@@ -197,14 +197,14 @@ bool on_parameter(session_state& session, server_link& link, std::span<const std
     if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
         parameter->name == "IntervalStyle")
         note_text_setting_changed(session.record, session.checkout);
-    const bool is_main = &link == session.checkout.main_connection();
+    const bool is_main = &server == session.checkout.main_connection();
     const bool reveals_standby =
         parameter->name == "in_hot_standby" || parameter->name == "default_transaction_read_only";
     return is_main || !reveals_standby;
 }
 
 /// Applies the effects of a completed statement to the session.
-void on_completed(session_state& session, server_link& link, const protocol::step& reply,
+void on_completed(session_state& session, server_connection& server, const protocol::step& reply,
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
@@ -220,7 +220,7 @@ void on_completed(session_state& session, server_link& link, const protocol::ste
                            std::span<const routing::assignment> assignments) {
         const auto tag = protocol::read_command_complete(body);  // an empty statement has no tag
         if (assignments.empty())
-            apply_effects(session, link, facts, text, tag ? *tag : std::string_view{});
+            apply_effects(session, server, facts, text, tag ? *tag : std::string_view{});
         else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
             apply_assignments(session, assignments);
     };
@@ -248,19 +248,19 @@ void on_completed(session_state& session, server_link& link, const protocol::ste
 
 /// Handles ReadyForQuery. Returns false if the client must not receive it yet: a failure on a
 /// standby must first abort the transaction on the primary, or the catalog must be checked.
-bool on_ready(session_state& session, server_link& link, char status)
+bool on_ready(session_state& session, server_connection& server, char status)
 {
     auto& work = session.work();
     auto& record = session.record;
     const auto& transaction = session.transaction;
     session.pinning.note_answer();
     // A Parse without a ParseComplete has prepared nothing.
-    work.pending.parses().for_each([&link](const prepared_ptr& each) {
+    work.pending.parses().for_each([&server](const prepared_ptr& each) {
         if (!each) return;
         // The name's content on the server is now unknown, so its next user closes it first. A
         // later message of the request may have adopted the entry for an identical statement.
-        const auto entry = link.statements.find(each->link_name());
-        if (entry != link.statements.end() && entry->second.has_content_of(*each))
+        const auto entry = server.statements.find(each->link_name());
+        if (entry != server.statements.end() && entry->second.has_content_of(*each))
             entry->second = {.id = unknown_statement};
     });
     work.pending.forget_parses();
@@ -270,27 +270,27 @@ bool on_ready(session_state& session, server_link& link, char status)
         record.prepared.remove(std::string{});
     if (status == 'E') work.portals.undo_unanswered();
     work.portals.forget_journal();
-    const bool is_main = &link == session.checkout.main_connection();
+    const bool is_main = &server == session.checkout.main_connection();
     if (work.progress.has_failed_on_main() && !is_main) {
         work.held.hold_for(held_replies::abort);
         return false;
     }
-    if (link.residue.has(residue::read_transaction) && !is_main) {
+    if (server.residue.has(residue::read_transaction) && !is_main) {
         if (status == 'E') {
             work.held.hold_for(held_replies::abort);
             return false;
         }
         if (transaction.is_deferred())
-            link.transaction_settings = record.settings.transaction_change_count();
+            server.transaction_settings = record.settings.transaction_change_count();
         record.tracker.ready(status);
         return true;
     }
-    return apply_transaction_status(session, link, status, is_main);
+    return apply_transaction_status(session, server, status, is_main);
 }
 
 /// Applies a reply to the session. Returns true to forward it to the client.
-bool on_reply(session_state& session, server_link& link, char type, std::span<const std::byte> body,
-              const protocol::step& reply)
+bool on_reply(session_state& session, server_connection& server, char type,
+              std::span<const std::byte> body, const protocol::step& reply)
 {
     auto& work = session.work();
     const bool is_internal_reply =
@@ -299,8 +299,8 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     case 'D':
         if (!is_internal_reply) return true;
         if (reply.consumer == consumer::counter_baseline)
-            (void)link.catalog_counters.take(first_column(protocol::as_text(body)).value_or(""),
-                                             session.now());
+            (void)server.catalog_counters.take(first_column(protocol::as_text(body)).value_or(""),
+                                               session.now());
         else if (auto* const result = work.internal.result())
             result->rows.emplace_back(protocol::as_text(body));
         return false;
@@ -308,38 +308,39 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         const auto status = protocol::read_ready_for_query(body);
         if (!status) return false;
         // This is a failed COPY's second ReadyForQuery, which does not end the current request.
-        if (!is_internal_reply && link.ledger.owes_client_results()) [[unlikely]]
+        if (!is_internal_reply && server.ledger.owes_client_results()) [[unlikely]]
             return true;
-        link.status = *status;
-        link.note_unit_end(work.progress.has_failed());
+        server.status = *status;
+        server.note_request_end(work.progress.has_failed());
         // The custom settings of a request that follows an internal query are recorded, but not yet
         // defined.
-        if (is_internal_reply && !link.ledger.is_idle() && !work.progress.has_failed())
+        if (is_internal_reply && !server.ledger.is_idle() && !work.progress.has_failed())
             return false;
         if (work.progress.has_failed())
-            link.custom_names.doubt(link.names_before, session.record.custom_names);
-        if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
+            server.custom_names.doubt(server.names_before, session.record.custom_names);
+        if (!(server.names_before == server.custom_names))
+            server.names_before = server.custom_names;
         if (is_internal_reply) return false;
         // Later messages must not join a failed COPY's request: their effects would count as rolled
         // back.
-        if (work.progress.is_open_ended() && link.ledger.is_idle()) [[unlikely]]
+        if (work.progress.is_open_ended() && server.ledger.is_idle()) [[unlikely]]
             work.progress.end_failed_copy(session.stream.streaming_bytes() > 0);
         if (work.timer.has_sole())
-            work.timer.record_sole(session.now(), session.home().figures.statement_time);
+            work.timer.record_sole(session.now(), session.worker().figures.statement_time);
         else if (!work.timer.is_empty())
             note_ready(session.client, work.timer);
-        return on_ready(session, link, *status) &&
+        return on_ready(session, server, *status) &&
                session.stream.end_request(!session.client.last_sqlstate().empty());
     }
     case 'C':
-        if (!is_internal_reply) on_completed(session, link, reply, body);
+        if (!is_internal_reply) on_completed(session, server, reply, body);
         return !is_internal_reply && !work.held.has_substitute();
     case 'I':
-        if (!is_internal_reply) on_completed(session, link, reply, {});
+        if (!is_internal_reply) on_completed(session, server, reply, {});
         return !is_internal_reply;
-    case 't': on_parameter_description(session, link, reply, body); return !is_internal_reply;
+    case 't': on_parameter_description(session, server, reply, body); return !is_internal_reply;
     case 'T':
-    case 'n': note_described(work, link, type, body, reply); return !is_internal_reply;
+    case 'n': note_described(work, server, type, body, reply); return !is_internal_reply;
     case '1':
         if (!is_internal_reply)
             note_preparation(session.client, work, statement_timer::part::parse);
@@ -376,16 +377,16 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
             if (session.used_ids()) session.ids().on_completion(executed, {});
         });
         return !is_internal_reply;
-    case 'E': return on_error(session, link, body, reply);
-    case 'S': return on_parameter(session, link, body, reply);
+    case 'E': return on_error(session, server, body, reply);
+    case 'S': return on_parameter(session, server, body, reply);
     case 'N': return on_notice(session, body, reply, is_internal_reply);
     case 'A':
         if (session.channels.take_notification(protocol::as_text(body))) return false;
-        return on_notification(session.client, work, link, body);
+        return on_notification(session.client, work, server, body);
     case 'G':
         // COPY FROM STDIN: the client's data belongs to this request. An extended request needs
         // another Sync after it.
-        if (!is_internal_reply && link.ledger.awaits_copy_data()) work.progress.begin_copy_in();
+        if (!is_internal_reply && server.ledger.awaits_copy_data()) work.progress.begin_copy_in();
         return !is_internal_reply;
     default: return !is_internal_reply;
     }
@@ -393,17 +394,17 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
 
 /// Forwards replies when log_backend_messages is on or notices are held. Notices must precede
 /// ReadyForQuery, after which the client reads nothing until its next request.
-void forward_and_log(session_state& session, server_link& link, std::span<const std::byte> passed,
-                     std::span<const std::byte> logged)
+void forward_and_log(session_state& session, server_connection& server,
+                     std::span<const std::byte> passed, std::span<const std::byte> logged)
 {
     auto& client = session.client;
     constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
     constexpr std::size_t ready_bytes = ready_header.size() + 1;
-    const bool ends_ready = link.ledger.is_idle() && !link.input.is_in_long_message() &&
+    const bool ends_ready = server.ledger.is_idle() && !server.input.is_in_long_message() &&
                             passed.size() >= ready_bytes &&
                             protocol::as_text(passed.last(ready_bytes)).starts_with(ready_header);
     pass(session, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
-    log_replies(client, session.work(), link, logged);
+    log_replies(client, session.work(), server, logged);
     if (!ends_ready) return;
     client.is_mid_message = false;
     client.release_notices();
@@ -412,28 +413,28 @@ void forward_and_log(session_state& session, server_link& link, std::span<const 
 }
 
 /// Returns true if the connection's next reply belongs to a request that is still queued.
-bool is_between_requests(const session_work& work, const server_link& link)
+bool is_between_requests(const session_work& work, const server_connection& server)
 {
-    return has_queued(work) && link.node() == work.pipeline->node() && link.ledger.is_idle();
+    return has_queued(work) && server.node() == work.pipeline->node() && server.ledger.is_idle();
 }
 
 /// Processes a buffer of replies, and forwards those for the client. Returns the number of bytes
 /// consumed; the caller must pass the incomplete rest again. Returns nullopt for an unexpected
 /// message.
-std::optional<std::size_t> scan_replies(session_state& session, server_link& link,
+std::optional<std::size_t> scan_replies(session_state& session, server_connection& server,
                                         std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     auto& client = session.client;
     std::size_t at = 0;
     std::size_t unsent_from = 0;  // the bytes from here up to `at` are to be forwarded
-    if (link.input.is_in_long_message()) {
-        const bool is_forwarded = link.input.is_forwarding();
-        at = link.input.take_long_part(bytes.size());
+    if (server.input.is_in_long_message()) {
+        const bool is_forwarded = server.input.is_forwarding();
+        at = server.input.take_long_part(bytes.size());
         if (!is_forwarded) unsent_from = at;
         if (auto* const result = work.internal.result(); result && !result->rows.empty())
             result->rows.back().append(protocol::as_text(bytes.first(at)));
-        if (!link.input.is_in_long_message() && client.has_held_notices()) {
+        if (!server.input.is_in_long_message() && client.has_held_notices()) {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at;
             client.is_mid_message = false;
@@ -452,19 +453,19 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         if (!is_whole && header->total() <= held_row_bytes_max) break;
         const auto body = bytes.subspan(at + protocol::frame_header::size,
                                         available - protocol::frame_header::size);
-        const auto reply = link.ledger.on_message(header->type, body);
+        const auto reply = server.ledger.on_message(header->type, body);
         if (reply.what == protocol::verdict::misfit) {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
-            log_replies(client, work, link,
+            log_replies(client, work, server,
                         bytes.subspan(first, at + protocol::frame_header::size - first));
             client.log(
                 config::message_level::error,
-                fmt::format("unexpected {1} message from server {0}", link.node(),
+                fmt::format("unexpected {1} message from server {0}", server.node(),
                             protocol::name_of(protocol::direction::from_server, header->type)));
             return std::nullopt;
         }
         if (reply.consumer == consumer::prelude && header->type == 'E') [[unlikely]] {
-            if (reply.is_fatal) (void)on_error(session, link, body, reply);
+            if (reply.is_fatal) (void)on_error(session, server, body, reply);
             return std::nullopt;
         }
         if (work.retry_buffer.can_retry() && prevents_retry(header->type) &&
@@ -476,11 +477,11 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
             unsent_from = at;
         bool is_for_client = header->type == 'D' && reply.what == protocol::verdict::forward
                                  ? true
-                                 : on_reply(session, link, header->type, body, reply);
+                                 : on_reply(session, server, header->type, body, reply);
         if (work.progress.has_commit_mark) [[unlikely]] {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
-            is_for_client = take_marked_reply(session, link, bytes.subspan(at, available), reply,
+            is_for_client = take_marked_reply(session, server, bytes.subspan(at, available), reply,
                                               is_for_client);
         } else if (!is_for_client) {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
@@ -492,38 +493,39 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         }
         at += available;
         if (!is_whole) {
-            link.input.begin_long_message(header->total() - available, is_for_client);
+            server.input.begin_long_message(header->total() - available, is_for_client);
             break;
         }
-        if (header->type == 'Z' && is_between_requests(work, link)) break;
+        if (header->type == 'Z' && is_between_requests(work, server)) break;
     }
     // Logging stays outside the loop, which runs for every row.
     if (client.settings->log_backend_messages == config::message_detail::none &&
         !client.has_held_notices())
         pass(session, bytes.subspan(unsent_from, at - unsent_from));
     else
-        forward_and_log(session, link, bytes.subspan(unsent_from, at - unsent_from),
+        forward_and_log(session, server, bytes.subspan(unsent_from, at - unsent_from),
                         bytes.subspan(first, at - first));
     return at;
 }
 
 /// Handles the current request's replies among `bytes`, and leaves the rest in the connection's
 /// input. Returns false for an unexpected message.
-bool handle_input(session_state& session, server_link& link, std::span<const std::byte> bytes)
+bool handle_input(session_state& session, server_connection& server,
+                  std::span<const std::byte> bytes)
 {
     auto& client = session.client;
-    if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
+    if (session.cluster().view->is_synchronous) note_slow_commit(session, server);
     client.is_mid_message = true;
-    const auto used = scan_replies(session, link, bytes);
+    const auto used = scan_replies(session, server, bytes);
     client.is_mid_message = session.checkout.has_partial_reply();
-    link.input.keep(bytes.subspan(used.value_or(bytes.size())));
+    server.input.keep(bytes.subspan(used.value_or(bytes.size())));
     if (client.has_held_notices()) client.release_notices();
     return used.has_value();
 }
 
 }  // namespace
 
-void complete_without_server(session_state& session, server_link& primary,
+void complete_without_server(session_state& session, server_connection& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status)
 {
@@ -532,50 +534,51 @@ void complete_without_server(session_state& session, server_link& primary,
     always_assert(is_ready);
 }
 
-bool apply_replies(session_state& session, server_link& link, std::span<const std::byte> replies)
+bool apply_replies(session_state& session, server_connection& server,
+                   std::span<const std::byte> replies)
 {
-    return scan_replies(session, link, replies) == replies.size();
+    return scan_replies(session, server, replies) == replies.size();
 }
 
-void apply_saved_replies(session_state& session, server_link& link)
+void apply_saved_replies(session_state& session, server_connection& server)
 {
-    const auto saved = link.input.unread();
-    if (!saved.empty() && !handle_input(session, link, saved)) link.residue.add(residue::lost);
+    const auto saved = server.input.unread();
+    if (!saved.empty() && !handle_input(session, server, saved)) server.residue.add(residue::lost);
 }
 
-bool read_replies(session_state& session, server_link& link)
+bool read_replies(session_state& session, server_connection& server)
 {
     auto& client = session.client;
     if (has_queued(session.work())) [[unlikely]] {
-        if (is_between_requests(session.work(), link)) return true;
+        if (is_between_requests(session.work(), server)) return true;
         client.batch_output();
     }
-    const auto scratch = session.home().loop.scratch();
-    const auto carried = link.input.unread().size();
-    if (carried > 0) std::ranges::copy(link.input.unread(), scratch.begin());
-    const auto bytes_read = link.transport.read(scratch.subspan(carried));
+    const auto scratch = session.worker().loop.scratch();
+    const auto carried = server.input.unread().size();
+    if (carried > 0) std::ranges::copy(server.input.unread(), scratch.begin());
+    const auto bytes_read = server.transport.read(scratch.subspan(carried));
     if (bytes_read.has_error()) return false;
     if (*bytes_read == 0) return true;
     if (!client.is_served) session.work().drained_bytes += *bytes_read;
 
     auto bytes = scratch.first(carried + *bytes_read);
     // An ErrorResponse ends with a zero byte, and a ReadyForQuery never does.
-    if (bytes.back() == std::byte{0} && !link.input.is_in_long_message() &&
-        session.work().retry_buffer.can_retry() && link.node() == session.work().progress.node())
+    if (bytes.back() == std::byte{0} && !server.input.is_in_long_message() &&
+        session.work().retry_buffer.can_retry() && server.node() == session.work().progress.node())
         [[unlikely]]
         bytes = remove_interrupted_result(bytes);
-    return handle_input(session, link, bytes);
+    return handle_input(session, server, bytes);
 }
 
-bool pump_replies(session_state& session, server_link& link)
+bool pump_replies(session_state& session, server_connection& server)
 {
-    return pump_connection(session, link, [] { return false; });
+    return pump_connection(session, server, [] { return false; });
 }
 
-bool pump_internal(session_state& session, server_link& link)
+bool pump_internal(session_state& session, server_connection& server)
 {
     session.work().internal.set_reading(true);
-    const bool can_continue = pump_replies(session, link);
+    const bool can_continue = pump_replies(session, server);
     session.work().internal.set_reading(false);
     return can_continue;
 }

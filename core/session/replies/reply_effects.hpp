@@ -14,21 +14,23 @@ namespace pgtorii::core {
 // Applies the effects of completed statements to the session.
 
 /// Applies the effects of one completed statement.
-void apply_effects(session_state& session, server_link& link, const routing::statement_facts& facts,
-                   std::string_view text, std::string_view tag);
+void apply_effects(session_state& session, server_connection& server,
+                   const routing::statement_facts& facts, std::string_view text,
+                   std::string_view tag);
 
 /// Records what a statement has assigned by set_config().
 void apply_assignments(session_state& session, std::span<const routing::assignment> assignments);
 
 /// Applies the `status` of the ReadyForQuery that ends a client's request. If a transaction has
-/// ended, each part of the session learns of it before the client does. `is_main` is true if `link`
-/// receives the session's writes. Returns false if the client must wait until the server has been
-/// asked for catalog changes.
-bool apply_transaction_status(session_state& session, server_link& link, char status, bool is_main);
+/// ended, each part of the session learns of it before the client does. `is_main` is true if
+/// `server` receives the session's writes. Returns false if the client must wait until the server
+/// has been asked for catalog changes.
+bool apply_transaction_status(session_state& session, server_connection& server, char status,
+                              bool is_main);
 
 /// Applies a server's error to the session. Returns true if the client receives it unchanged.
 /// Otherwise the client receives the substitute in session_work::held, if there is one.
-bool on_error(session_state& session, server_link& link, std::span<const std::byte> body,
+bool on_error(session_state& session, server_connection& server, std::span<const std::byte> body,
               const protocol::step& reply);
 
 // Replaces errors that a single server would not have raised by SQLSTATE 40001.

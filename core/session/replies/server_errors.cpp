@@ -33,15 +33,16 @@ void restore_client_name(held_replies& held, std::span<const std::byte> error,
 }
 
 /// Handles a FATAL error of a server. Returns true to forward it to the client.
-bool on_fatal_error(session_state& session, server_link& link, const protocol::error_fields& fields)
+bool on_fatal_error(session_state& session, server_connection& server,
+                    const protocol::error_fields& fields)
 {
-    link.residue.add(residue::closing);  // the server would not read a Terminate
-    const bool is_main = &link == session.checkout.main_connection();
+    server.residue.add(residue::closing);  // the server would not read a Terminate
+    const bool is_main = &server == session.checkout.main_connection();
     // These codes may mean a shutdown, or the end of only this connection: see
     // handle_connection_loss().
     const bool is_unclear = fields.sqlstate == "57P01" || fields.sqlstate == "57P02";
-    link.transport.expect_input();  // the end of the stream may have come with this message
-    if (is_unclear) session.cluster().report_shutdown(link.node());
+    server.transport.expect_input();  // the end of the stream may have come with this message
+    if (is_unclear) session.cluster().report_shutdown(server.node());
     // transaction_timeout on any server ends the session. A standby's idle timeouts do not, because
     // the session may have been busy on another server.
     const bool ends_session =
@@ -123,11 +124,11 @@ void report_as_retryable(client& client, session_work& work, const protocol::err
 
 /// Handles a transaction ID query of resolve_commits that has failed because its privilege was
 /// revoked or its prepared statement was dropped.
-void report_refused_mark(client& client, session_work& work, server_link& link,
+void report_refused_mark(client& client, session_work& work, server_connection& server,
                          const protocol::error_fields& fields)
 {
-    link.run.reset();
-    link.doubt_mark_statement();
+    server.run.reset();
+    server.doubt_mark_statement();
     report_as_retryable(client, work, fields,
                         "The error is from a statement that pgtorii added for resolve_commits.",
                         "Run the transaction again.");
@@ -144,15 +145,15 @@ void report_refused_signal(client& client, session_work& work, const protocol::e
 /// and CLOSE are routed there, not WHERE CURRENT OF or functions that take a cursor name. The
 /// cursor's query goes to the primary from now on, and the client gets a retryable error.
 void report_cursor_on_standby(client& client, const session_record& record, session_work& work,
-                              const server_link& link, const protocol::error_fields& fields)
+                              const server_connection& server, const protocol::error_fields& fields)
 {
-    const auto standby_statements = work.portals.statements_on_other_nodes(link.node());
+    const auto standby_statements = work.portals.statements_on_other_nodes(server.node());
     if (standby_statements.empty() || client.settings->repair_memory_size == 0) return;
     constexpr std::size_t whole_name_bytes_max = 59;  // a longer name may have been truncated
     const auto name = last_quoted(fields.message.value_or(""));
     if (name && name->size() <= whole_name_bytes_max) {
         const auto* const opened = work.portals.find(*name);
-        if (!opened || opened->node == portal::unplaced || opened->node == link.node()) return;
+        if (!opened || opened->node == portal::unplaced || opened->node == server.node()) return;
     }
     remember_writes(client, record, standby_statements);
     report_as_retryable(
@@ -163,7 +164,7 @@ void report_cursor_on_standby(client& client, const session_record& record, sess
 
 /// Handles error 34000 of the primary: the portal may be lost, or on a standby.
 void report_missing_portal(client& client, const session_record& record, session_work& work,
-                           const server_link& primary, const protocol::error_fields& fields)
+                           const server_connection& primary, const protocol::error_fields& fields)
 {
     const auto lost = work.portals.lost_statements(!work.progress.is_query());
     if (lost.empty()) return report_cursor_on_standby(client, record, work, primary, fields);
@@ -179,18 +180,18 @@ void report_missing_portal(client& client, const session_record& record, session
 }
 
 void on_primary_error(client& client, const session_record& record, session_work& work,
-                      const server_link& link, const protocol::error_fields& fields)
+                      const server_connection& server, const protocol::error_fields& fields)
 {
     // The supposed primary may be in recovery, so probe it. The cause may also be a write that the
     // text does not show.
-    if (fields.sqlstate == "25006") client.cluster().request_health_check(link.node());
-    if (fields.sqlstate == "53100") client.cluster().report_disk_full(link.node());
+    if (fields.sqlstate == "25006") client.cluster().request_health_check(server.node());
+    if (fields.sqlstate == "53100") client.cluster().report_disk_full(server.node());
     if (fields.sqlstate != "34000") return;
-    if (work.refuses_portal && link.status == 'E' && !work.progress.is_query()) {
+    if (work.refuses_portal && server.status == 'E' && !work.progress.is_query()) {
         const auto refusal = failed_transaction_error();
         return replace_reply(client, work, refusal);
     }
-    report_missing_portal(client, record, work, link, fields);
+    report_missing_portal(client, record, work, server, fields);
 }
 
 /// Returns true if the server has rejected a whole transaction while it parsed the first statement.
@@ -201,7 +202,7 @@ bool has_run_nothing(const session_state& session, const protocol::error_fields&
     const auto& work = session.work();
     const bool is_alone = session.transaction.status() == 'I';
     if ((!is_alone && (!work.request.facts || work.request.facts->is_parsed)) ||
-        !session.record.tracker.unit_is_single() || !fields.position || fields.context ||
+        !session.record.tracker.request_is_single() || !fields.position || fields.context ||
         !fields.sqlstate.value_or("").starts_with("42"))
         return false;
     if (reply.kind == protocol::expected_kind::query)
@@ -226,7 +227,7 @@ bool rolls_back_ddl(const session_state& session, std::string_view sqlstate,
 {
     constexpr std::array<std::string_view, 7> classes{"0A", "22", "23", "2B", "3F", "42", "55"};
     const auto& work = session.work();
-    return session.transaction.status() == 'I' && session.record.tracker.unit_is_single() &&
+    return session.transaction.status() == 'I' && session.record.tracker.request_is_single() &&
            reply.kind == protocol::expected_kind::query &&
            reply.what != protocol::verdict::swallow && !work.progress.has_embedded_query &&
            work.progress.statement_index == 0 && work.request.facts &&
@@ -234,11 +235,11 @@ bool rolls_back_ddl(const session_state& session, std::string_view sqlstate,
            std::ranges::count(classes, sqlstate.substr(0, 2)) > 0;
 }
 
-/// An error rolls back a reset that was sent with the request; see checkout/inline_reset.hpp.
-void note_reset_undone(server_link& link)
+/// An error rolls back a reset that was sent with the request; see queue_reset().
+void note_reset_undone(server_connection& server)
 {
-    link.settings = session_settings::with_unknown(link.settings);
-    link.settings_version = server_link::unknown_version;
+    server.settings = session_settings::with_unknown(server.settings);
+    server.settings_version = server_connection::unknown_version;
 }
 
 /// Remembers the statement that a standby has refused or, if that is not known, all candidates.
@@ -295,21 +296,21 @@ void report_standby_error(client& client, const session_record& record, session_
 
 }  // namespace
 
-bool on_error(session_state& session, server_link& link, std::span<const std::byte> body,
+bool on_error(session_state& session, server_connection& server, std::span<const std::byte> body,
               const protocol::step& reply)
 {
     auto& work = session.work();
     const bool is_internal_reply = reply.what == protocol::verdict::swallow;
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
-    session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
-    if (work.progress.is_reset_undoable && link.node() == work.progress.node() &&
-        link.status == 'I')
-        note_reset_undone(link);
+    session.cluster().counters.count_error(server.node(), fields.severity_or_empty());
+    if (work.progress.is_reset_undoable && server.node() == work.progress.node() &&
+        server.status == 'I')
+        note_reset_undone(server);
     // A recovery conflict may end the connection, also during an internal query before the request.
-    if (reply.is_fatal && link.node() == work.progress.node() &&
+    if (reply.is_fatal && server.node() == work.progress.node() &&
         work.retry_buffer.schedule_for_error(code))
-        return on_fatal_error(session, link, fields);
+        return on_fatal_error(session, server, fields);
     if (reply.consumer == consumer::counter_baseline && !reply.is_fatal) {
         // The cancel request was meant for the client's statement, which the server runs next.
         session.client.wants_cancel |= code == "57014";
@@ -319,8 +320,8 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
         work.internal.fail(fields.to_error());
         return false;
     }
-    if (reply.is_fatal) return on_fatal_error(session, link, fields);
-    if (link.ledger.may_have_ignored_syncs() && link.ledger.owes_client_results())
+    if (reply.is_fatal) return on_fatal_error(session, server, fields);
+    if (server.ledger.may_have_ignored_syncs() && server.ledger.owes_client_results())
         return end_unsynchronized_session(session.client, work, fields);
     if (work.retry_buffer.schedule_for_error(code, fields.routine.value_or(""))) return false;
     forbid_retry(session.client, work);
@@ -330,14 +331,14 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     if (parsed && !is_internal_reply && parsed->name.empty())
         session.record.prepared.remove(std::string{});
     if (has_run_nothing(session, fields, reply)) {
-        withdraw_effects(session, link);
+        withdraw_effects(session, server);
         if (session.transaction.status() == 'I') session.writes.withdraw();
     } else if (rolls_back_ddl(session, code, reply)) {
         withdraw_ddl(session);
     } else if (const auto* const failed =
                    fields.context ? failed_statement(work, reply) : nullptr) {
         // Its code may have committed before the error.
-        pin_for_unparsed_text(session, link, *failed);
+        pin_for_unparsed_text(session, server, *failed);
     }
     work.progress.fail();
     session.client.note_error(code);
@@ -345,21 +346,21 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     note_failure(session.client, session.record, work, prepared);
     session.record.tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));
-    if (link.ledger.is_skipping()) {
+    if (server.ledger.is_skipping()) {
         // The server skips all messages, even a Query, up to a Sync that the client has not sent
         // yet.
         work.progress.await_sync();
     } else if (work.progress.is_query() && session.stream.streaming_bytes() == 0) {
         work.progress.end_query();  // a failed COPY accepts no more data
     }
-    if (&link == session.checkout.main_connection())
-        on_primary_error(session.client, session.record, work, link, fields);
+    if (&server == session.checkout.main_connection())
+        on_primary_error(session.client, session.record, work, server, fields);
     else if (!work.retry_buffer.is_due())
         report_standby_error(session.client, session.record, work, fields,
                              prepared ? prepared
                                       : work.pending.find(reply, protocol::expected_kind::execute));
     if (reply.consumer == consumer::commit_mark && (code == "42501" || code == "26000"))
-        report_refused_mark(session.client, work, link, fields);
+        report_refused_mark(session.client, work, server, fields);
     // The schema has changed unnoticed, so statements prepared from now on must not be shared with
     // older ones.
     const bool is_outdated = code == "0A000" && fields.routine == "RevalidateCachedQuery";
@@ -381,7 +382,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
         // Prepare the statement again next time, as any other connection would.
         if (is_outdated && session.checkout.shares_connections() && !bound->is_sql &&
             !bound->is_cut)
-            link.statements[bound->link_name()] = {};
+            server.statements[bound->link_name()] = {};
     }
     return !work.held.has_substitute();
 }

@@ -87,7 +87,7 @@ public:
     /// without the rest of the request.
     void note_client_pause(bool has_client_paused) { has_client_paused_ = has_client_paused; }
 
-    /// Says how the wait of a request for request_memory_max has ended; see read/admission.hpp.
+    /// Says how the wait of a request for request_memory_max has ended; see admit_request().
     enum class admission : std::uint8_t { none, has_slot, timed_out, queue_full, canceled };
     void admit(admission how) { admission_ = how; }
     admission admitted() const { return admission_; }

@@ -30,15 +30,14 @@
 
 namespace pgtorii::core {
 
-/// Where an item, or a segment, may be served.
+/// Where a message, or a segment, may be served.
 struct place {
     enum class kind : std::uint8_t { anywhere, balanced, main, at_node };
     kind what = kind::anywhere;
     int node = -1;
     routing::decision why{routing::target::balanced, routing::reason::read_balanced};
 
-    /// Takes the wish of one more item of the segment into account. False: it can't be had in the
-    /// same segment.
+    /// Adds the requirement of one more message. Returns false if that needs another segment.
     bool narrow(const place& wish);
 };
 
@@ -67,15 +66,16 @@ private:
     std::optional<runtime::deadline> limit_;
 };
 
-/// What a session keeps of a request while it serves it. It is the worker's, and a session without
-/// work has none: there are as many as requests under way, however many clients are idle.
+/// Holds the state that a session needs only during a request or a transaction. The worker lends
+/// it, so that idle clients cost no memory for it.
 struct session_work {
     session_work() = default;
     ~session_work() { stop_resting(); }
     session_work(const session_work&) = delete;
     session_work& operator=(const session_work&) = delete;
 
-    /// Its session goes idle and leaves it in this place, where others may take it away.
+    /// Registers `owner` in `place`, from where the worker may reclaim it while the session is
+    /// idle.
     void rest_at(std::unique_ptr<session_work>*& place, std::unique_ptr<session_work>& owner)
     {
         place = &owner;
@@ -86,55 +86,52 @@ struct session_work {
         if (resting_place_) *std::exchange(resting_place_, nullptr) = nullptr;
     }
 
+    // The current request, and those that were sent behind it.
     client_request request;
     request_progress progress;
     std::unique_ptr<core::pipeline> pipeline;  ///< Null unless requests are sent ahead.
-    held_replies held;
-    core::retry_buffer retry_buffer{held};
-    internal_replies internal;
-
     statement_timer timer;
-    // These four last as long as the transaction.
-    commit_tracker commit;
-    read_history reads;
 
-    standby_part standby;
-    altered_tables::change altering;
-    pending_statements pending;
-
-    core::portals portals;
-
-    prepared_ptr judged;  ///< The statement of the last item, and where it may go.
-    place judged_place;
+    // Its statements.
     request_names names;
-    std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
+    prepared_ptr judged;  ///< The statement that was routed last.
+    place judged_place;
+    std::vector<prepared_ptr> needed_statements;  ///< The prepared statements that its SQL names.
     /// The IDs of statements that could not be prepared before the request. Their result types are
     /// unverified, so the request must fail where it first uses one.
     std::vector<std::uint64_t> unpreparable_statements;
-
-    clock::time_point transaction_began{};  ///< While there is one.
-    postponement postponed;
-    bool is_timeout_suspended = false;  ///< See suspend_idle_timeout().
-    bool is_terminated_by_sql = false;  ///< Another session has called pg_terminate_backend().
     /// A message for a standby's portal goes to the primary to be refused: see is_still_failed().
     bool refuses_portal = false;
+    std::optional<routing::statement_scan> long_text;  ///< Scans a Query that is streamed.
+    std::string query_text;                            ///< The beginning of a Query, for SHOW.
+    std::string effects_text;  ///< The whole Query, if its statements change the session.
 
-    unsigned lookup_count = 0;  ///< Catalog lookups that the open transaction has waited for.
-    /// Of a Query that is passed on as it comes.
-    std::optional<routing::statement_scan> long_text;
-    /// The beginning of the present Query's text, for those who ask what runs.
-    std::string query_text;
-    std::string effects_text;  ///< The Query's text, when its statements change the session.
-
-    /// What a server said when it ended a link that the session can do without.
+    // Its replies.
+    pending_statements pending;
+    held_replies held;
+    core::retry_buffer retry_buffer{held};
+    internal_replies internal;
+    /// The FATAL error with which a server has closed a connection, until the loss is handled.
     std::unique_ptr<protocol::pg_error> lost_error;
-    std::size_t drained_bytes = 0;  ///< Read from links since the client has gone.
+    std::size_t drained_bytes = 0;      ///< The replies that were read after the client had left.
+    bool is_terminated_by_sql = false;  ///< Another session has called pg_terminate_backend().
 
-    /// The beginning of the text that was sent last. Valid until the next request.
+    // Its transaction.
+    core::portals portals;
+    commit_tracker commit;
+    read_history reads;
+    standby_part standby;
+    altered_tables::change altering;
+    clock::time_point transaction_began{};
+    unsigned lookup_count = 0;  ///< The catalog lookups that it has waited for.
+    postponement postponed;
+    bool is_timeout_suspended = false;  ///< See suspend_idle_timeout().
+
+    /// Returns the beginning of the text that was sent last. Valid until the next request.
     std::string_view running_statement() const;
-    /// A session may go idle without it.
+    /// Returns true if a session outside a transaction can do without this object.
     bool is_done() const { return portals.is_empty(); }
-    /// Makes it as new, for another session, but keeps memory that the next one will use.
+    /// Prepares it for another session, and keeps small buffers.
     void clear();
 
 private:
@@ -177,9 +174,8 @@ constexpr std::string_view name_of(request_outcome outcome)
 struct request_result {
     request_outcome outcome = request_outcome::pending;
     request_route route;
-    bool was_in_transaction = false;  ///< At the time the request was sent.
-    std::optional<request_timer>
-        stopwatch;  ///< Measures the time since the request was sent to a server.
+    bool was_in_transaction = false;         ///< At the time the request was sent.
+    std::optional<request_timer> stopwatch;  ///< Runs from the time it was sent.
 
     bool is_pending() const { return outcome == request_outcome::pending; }
     /// Sets the outcome that a stage has returned. A request ends only once.

@@ -25,10 +25,10 @@ int joined_standby(session_state& session)
     const auto& checkout = session.checkout;
     const auto& work = session.work();
     if (work.pipeline && work.progress.node() != checkout.main_node()) return work.progress.node();
-    for (const auto& link : checkout.links) {
-        if (link->node() != checkout.main_node() &&
-            (link->residue.has(residue::read_transaction) || link->ledger.awaits_sync()))
-            return link->node();
+    for (const auto& server : checkout.connections) {
+        if (server->node() != checkout.main_node() &&
+            (server->residue.has(residue::read_transaction) || server->ledger.awaits_sync()))
+            return server->node();
     }
     return -1;
 }
@@ -48,9 +48,9 @@ routing::node_set unusable_nodes(session_state& session)
     });
 }
 
-double random_fraction(session_home& home)
+double random_fraction(worker_context& worker)
 {
-    return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
+    return std::uniform_real_distribution<double>{0.0, 1.0}(worker.random);
 }
 
 /// Returns true if this read may leave the node that was chosen for it.
@@ -68,11 +68,11 @@ bool may_change_node(session_state& session)
 /// nodes, and a failing node never gets more than its weight.
 int choose_least_busy(session_state& session)
 {
-    auto& home = session.home();
+    auto& worker = session.worker();
     auto& cluster = session.cluster();
     const auto& view = *cluster.view;
     const auto* const redirect = redirect_of(session.client);
-    const std::uint64_t key = home.random();
+    const std::uint64_t key = worker.random();
     auto excluded =
         unusable_nodes(session) | routing::nodes_where(view, [&](const ha::node_view& node) {
             return node.id != view.primary && session.client.rules()->is_late(node);
@@ -87,12 +87,12 @@ int choose_least_busy(session_state& session)
     if (excluded[static_cast<std::size_t>(second)] || weight_of(second) <= 0 ||
         (redirect && second == view.primary))
         return first;
-    const auto running_on = [&home](int node) {
-        return static_cast<double>(home.services.figures.busy_count(node));
+    const auto running_on = [&worker](int node) {
+        return static_cast<double>(worker.services.figures.busy_count(node));
     };
     const bool is_less_busy =
         running_on(second) * weight_of(first) < running_on(first) * weight_of(second);
-    return is_less_busy && !cluster.failures.is_failing(cluster.counters, second, home.loop.now())
+    return is_less_busy && !cluster.failures.is_failing(cluster.counters, second, worker.loop.now())
                ? second
                : first;
 }
@@ -106,8 +106,8 @@ void choose_new_node(session_state& session)
     if (client.settings->load_balance_policy == config::balance_policy::least_busy) {
         checkout.balanced_node = choose_least_busy(session);
     } else if (client.settings->statement_level_load_balance) {
-        checkout.balanced_node =
-            routing::choose_node(*cluster.view, redirect_of(client), random_fraction(client.home));
+        checkout.balanced_node = routing::choose_node(*cluster.view, redirect_of(client),
+                                                      random_fraction(client.worker));
     } else {
         checkout.balanced_node = assigned_node(client);
         if (!can_serve_reads(cluster, checkout, checkout.balanced_node))
@@ -116,7 +116,7 @@ void choose_new_node(session_state& session)
 }
 
 /// Makes the changes of the load balance node that need no wait. The others are in
-/// checkout/rebalancing.hpp.
+/// review_balanced_node().
 void choose_balanced_node(session_state& session)
 {
     const auto& client = session.client;
@@ -132,8 +132,8 @@ void choose_balanced_node(session_state& session)
         return;
     const auto& node = cluster.view->at(checkout.balanced_node);
     if (node.id == cluster.view->primary || !client.rules()->is_late(node)) return;
-    const int least_delayed =
-        routing::choose_least_delayed(*cluster.view, *client.rules(), random_fraction(client.home));
+    const int least_delayed = routing::choose_least_delayed(*cluster.view, *client.rules(),
+                                                            random_fraction(client.worker));
     if (least_delayed >= 0) use_substitute(session, least_delayed);
 }
 
@@ -296,7 +296,7 @@ int choose_if_congested(session_state& session, int standby)
     if (!may_change_node(session)) return standby;
     auto& cluster = session.cluster();
     const auto& view = *cluster.view;
-    const auto& figures = session.home().services.figures;
+    const auto& figures = session.worker().services.figures;
     const auto running = static_cast<double>(figures.busy_count(standby));
     const double weight = view.at(standby).weight;
     if (2 * running < session.client.settings->num_init_children || weight <= 0) return standby;

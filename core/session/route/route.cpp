@@ -99,7 +99,7 @@ routing::session_traits traits_for(session_state& session, const routing::query_
                                    bool is_extended)
 {
     auto& work = session.work();
-    auto& home = session.home();
+    auto& worker = session.worker();
     auto traits = session.record.tracker.traits();
     traits.session_pinned =
         traits.session_pinned || !session.record.settings.is_certain() ||
@@ -127,7 +127,7 @@ routing::session_traits traits_for(session_state& session, const routing::query_
         config::write_effect::dml_adaptive_global) {
         traits.table_clock = &session.cluster().tables;
         traits.database = session.client.database();
-        traits.now = home.loop.now();
+        traits.now = worker.loop.now();
     }
     if (traits.in_transaction) {
         add_transaction_traits(session, sql, is_extended, traits);
@@ -238,8 +238,8 @@ bool has_standby_to_check(const transaction& transaction, const checkout& checko
 {
     // After a failover, the connection to the old primary does not count as a standby's here.
     return !transaction.is_open() && !checkout.is_exclusive &&
-           std::ranges::any_of(checkout.links, [](const auto& link) {
-               return link->residue.has_unknown_standby_state();
+           std::ranges::any_of(checkout.connections, [](const auto& server) {
+               return server->residue.has_unknown_standby_state();
            });
 }
 
@@ -341,10 +341,10 @@ bool reroute_to_standby(session_state& session, request_route& route)
 }
 
 bool is_route_outdated(const session_state& session, const request_route& route,
-                       const server_link& link)
+                       const server_connection& server)
 {
     const auto& view = *session.client.cluster().view;
-    const int node = link.node();
+    const int node = server.node();
     const bool is_free = session.transaction.status() == 'I' && !session.checkout.is_exclusive &&
                          !session.client.is_replication &&
                          route.choice.reason != routing::reason::portal_place;

@@ -57,7 +57,7 @@ bool reroute_to_standby(session_state& session, request_route& route);
 /// Returns true if the primary has changed, or a switchover has begun, during a wait. Nothing may
 /// then begin on the old primary, because an apparent read may write.
 bool is_route_outdated(const session_state& session, const request_route& route,
-                       const server_link& link);
+                       const server_connection& server);
 
 // Routing rules for statements that share a transaction with others.
 

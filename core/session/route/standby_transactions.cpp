@@ -142,7 +142,7 @@ queries_started_by(const client& client, const session_work& work, const request
     if (framing.bytes == 0) {
         // A Query inside an extended request is streamed, and not analyzed before.
         const auto sql = whole_query_text(client.unread());
-        return {sql ? client.home.facts.find_or_analyze(*sql, client.text_rules) : nullptr};
+        return {sql ? client.worker.facts.find_or_analyze(*sql, client.text_rules) : nullptr};
     }
     if (!framing.is_whole) return {nullptr};
     if (framing.type == request_framing::kind::query) return {work.request.facts};
@@ -226,7 +226,7 @@ routing::query_facts_ptr query_for_altered(const client& client, const routing::
             sql += fmt::format(R"("{}")", name);
         }
     }
-    return sql.empty() ? nullptr : client.home.facts.find_or_analyze(sql, client.text_rules);
+    return sql.empty() ? nullptr : client.worker.facts.find_or_analyze(sql, client.text_rules);
 }
 
 void add_standby_traits(session_state& session, const routing::query_facts_ptr& facts,
@@ -280,11 +280,12 @@ void note_tables(session_state& session, const routing::query_facts_ptr& facts, 
 }
 
 std::optional<protocol::pg_error>
-conflict_of(session_state& session, const request_framing& framing, const server_link& link)
+conflict_of(session_state& session, const request_framing& framing, const server_connection& server)
 {
     const auto& work = session.work();
     const auto& tracker = session.record.tracker;
-    if (tracker.unit_ends_transaction() || session.transaction.status() == 'I') return std::nullopt;
+    if (tracker.request_ends_transaction() || session.transaction.status() == 'I')
+        return std::nullopt;
     const auto queries = queries_started_by(session.client, work, framing);
     // In a failed transaction, the server itself rejects the first statement, and skips the rest.
     const bool may_recover =
@@ -294,7 +295,7 @@ conflict_of(session_state& session, const request_framing& framing, const server
     if (session.transaction.status() == 'E' && !may_recover) return std::nullopt;
     if (tracker.has_standby_snapshot()) {
         const bool conflicts =
-            session.is_main(link) && std::ranges::any_of(queries, needs_snapshot);
+            session.is_main(server) && std::ranges::any_of(queries, needs_snapshot);
         return conflicts ? std::optional{snapshot_conflict(session.checkout)} : std::nullopt;
     }
     for (const auto& each : queries) {
@@ -314,9 +315,9 @@ conflict_of(session_state& session, const request_framing& framing, const server
 }
 
 bool refuse_conflict(session_state& session, const request_framing& framing,
-                     const server_link& link)
+                     const server_connection& server)
 {
-    auto error = conflict_of(session, framing, link);
+    auto error = conflict_of(session, framing, server);
     if (!error) return false;
     auto& client = session.client;
     if (session.record.tracker.has_standby_snapshot() && joined_connection(session.checkout)) {
@@ -353,16 +354,16 @@ void leave_idle_standby(session_state& session)
 
 bool is_remembered_write(const client& client, const session_record& record, std::string_view sql)
 {
-    auto& home = client.home;
+    auto& worker = client.worker;
     return !client.cluster().remembered_writes.is_empty() &&
            client.cluster().remembered_writes.contains(statement_fingerprint(client, record, sql),
-                                                       home.loop.now());
+                                                       worker.loop.now());
 }
 
 void remember_write(const client& client, const session_record& record, std::string_view sql)
 {
     client.cluster().remembered_writes.remember(
-        statement_fingerprint(client, record, sql), client.home.loop.now(),
+        statement_fingerprint(client, record, sql), client.worker.loop.now(),
         client.settings->repair_memory_expire,
         static_cast<std::size_t>(client.settings->repair_memory_size));
 }

@@ -28,13 +28,14 @@ inline bool may_conflict(const session_state& session)
            (session.work().standby.has_reads() &&
             session.work().standby.may_be_outdated(session.client.catalog().altered_tables));
 }
-/// Returns the error for an analyzed request or segment that must not run on `link`: its snapshot
+/// Returns the error for an analyzed request or segment that must not run on `server`: its snapshot
 /// is on another server, or it uses a table that has been altered since the transaction read it.
-std::optional<protocol::pg_error>
-conflict_of(session_state& session, const request_framing& framing, const server_link& link);
+std::optional<protocol::pg_error> conflict_of(session_state& session,
+                                              const request_framing& framing,
+                                              const server_connection& server);
 /// Returns true if the request has a conflict, and gives the client that refusal.
 bool refuse_conflict(session_state& session, const request_framing& framing,
-                     const server_link& link);
+                     const server_connection& server);
 
 /// Keeps later transactions on the primary if they begin like this one, whose snapshot is on a
 /// standby.

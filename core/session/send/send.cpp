@@ -52,12 +52,12 @@ bool is_small_request(const client& client, const session_work& work,
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.
-void save_for_retry(session_state& session, const server_link& link, const request_framing& framing,
-                    std::span<const std::byte> bytes)
+void save_for_retry(session_state& session, const server_connection& server,
+                    const request_framing& framing, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     work.retry_buffer.forget();
-    const bool is_main = session.is_main(link);
+    const bool is_main = session.is_main(server);
     if (session.transaction.status() != 'I' || session.checkout.is_exclusive ||
         (is_main && !is_retryable(session)))
         return;
@@ -71,8 +71,8 @@ void note_standby_use(client& client, session_work& work)
     if (!client.settings->load_balance_driver_transactions) return;
     if (work.request.items.empty() || work.request.is_single_statement)
         work.standby.note_unnamed_portal(false);
-    client.home.loop.arm(work.standby.restart_idle_limit(client.events, event_deferred),
-                         fixed_limits.idle_standby);
+    client.worker.loop.arm(work.standby.restart_idle_limit(client.events, event_deferred),
+                           fixed_limits.idle_standby);
 }
 
 /// Returns true if a request that has been sent in a transaction can be run again elsewhere.
@@ -88,13 +88,13 @@ bool may_retry_in_transaction(const session_state& session, const request_framin
 }
 
 /// Keeps a request of a transaction block if it may be retried. Its effects must be recorded.
-void save_for_retry_in_transaction(session_state& session, const server_link& link,
+void save_for_retry_in_transaction(session_state& session, const server_connection& server,
                                    const request_framing& framing, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     if (work.progress.has_earlier_snapshot) return;
     const bool may_move =
-        !session.is_main(link) && work.request.reason != routing::reason::portal_place;
+        !session.is_main(server) && work.request.reason != routing::reason::portal_place;
     if (may_move ? is_small_request(session.client, work, framing)
                  : may_retry_in_transaction(session, framing))
         work.retry_buffer.save_request(bytes, !may_move);
@@ -102,36 +102,37 @@ void save_for_retry_in_transaction(session_state& session, const server_link& li
 
 /// Makes a request the current one, whether it is about to be sent or was sent ahead. `main` is the
 /// node of its writes.
-void begin_request(session_state& session, const server_link& link, const request_framing& framing,
-                   std::span<const std::byte> bytes, int main)
+void begin_request(session_state& session, const server_connection& server,
+                   const request_framing& framing, std::span<const std::byte> bytes, int main)
 {
     auto& work = session.work();
     session.transaction.enter_request(main);
     session.transaction.forget_ended_reads();
     enter_request(work);
     work.progress.has_earlier_snapshot = session.record.tracker.has_standby_snapshot();
-    if (link.residue.has(residue::read_transaction)) note_standby_use(session.client, work);
+    if (server.residue.has(residue::read_transaction)) note_standby_use(session.client, work);
     work.reads.before_read(session.cluster().view->loss_count);
-    save_for_retry(session, link, framing, bytes);
+    save_for_retry(session, server, framing, bytes);
 }
 
-/// Records that `link` serves the current request, or its next segment.
-void begin_segment(session_state& session, server_link& link, const request_framing& framing)
+/// Records that `server` serves the current request, or its next segment.
+void begin_segment(session_state& session, server_connection& server,
+                   const request_framing& framing)
 {
     auto& work = session.work();
-    work.progress.send_to(link.node());
+    work.progress.send_to(server.node());
     // The request has waited, and was analyzed with older catalog facts than the connection's last
     // reset assumes. It may leave unnoticed settings, so the next client needs another reset.
     if (session.client.catalog().has_changed_since(work.request.catalog_revision)) [[unlikely]]
-        link.residue.add(residue::hidden_settings);
-    link.residue.add(residue::client_requests);
+        server.residue.add(residue::hidden_settings);
+    server.residue.add(residue::client_requests);
     // Leading SET commands fire no trigger, and their connection may yet be exchanged.
     if (session.pinning.last_request_at() != clock::time_point::min() ||
         session.checkout.shares_connections() || !framing.is_whole || work.pipeline ||
         !cannot_see_custom_settings(session.transaction, work))
         session.pinning.note_request(session.now());
     if (framing.type != request_framing::kind::query && work.request.is_single_statement)
-        record_portal(session.transaction, work, link.node());
+        record_portal(session.transaction, work, server.node());
 }
 
 /// Returns the statement names of the check for catalog changes and of the first query of the
@@ -143,14 +144,14 @@ const std::array<std::string, 2>& check_names()
     return names;
 }
 
-bool is_check_prepared(const server_link& link, const std::string& name)
+bool is_check_prepared(const server_connection& server, const std::string& name)
 {
-    const auto entry = link.statements.find(name);
-    return entry != link.statements.end() && entry->second.id == catalog_statement;
+    const auto entry = server.statements.find(name);
+    return entry != server.statements.end() && entry->second.id == catalog_statement;
 }
 
 /// Returns a statement that fails unless those of `names` that were prepared are still pgtorii's.
-std::string guard_sql(const server_link& link, std::span<const std::string> names,
+std::string guard_sql(const server_connection& server, std::span<const std::string> names,
                       bool limits_lock_waits)
 {
     std::string sql = "SELECT 1";
@@ -159,7 +160,7 @@ std::string guard_sql(const server_link& link, std::span<const std::string> name
     std::string condition;
     int count = 0;
     for (const auto& each : names) {
-        if (is_check_prepared(link, each))
+        if (is_check_prepared(server, each))
             condition +=
                 fmt::format("{}pg_catalog.texteq(name, '{}')", count++ > 0 ? " OR " : "", each);
     }
@@ -169,10 +170,10 @@ std::string guard_sql(const server_link& link, std::span<const std::string> name
                              count, condition);
 }
 
-void add_effect_check(internal_messages& out, const server_link& link,
+void add_effect_check(internal_messages& out, const server_connection& server,
                       std::span<const std::string> names, bool limits_lock_waits)
 {
-    out.run(guard_sql(link, names, limits_lock_waits));
+    out.run(guard_sql(server, names, limits_lock_waits));
     if (names.empty())
         out.run(routing::queries::effect_check);
     else
@@ -195,41 +196,41 @@ bool expects_effect_check(session_state& session)
 }
 
 /// Queues an effect check ahead of the current request if that has unknown effects, so that earlier
-/// writes to the catalogs are not taken for its DDL. `link` must be idle and outside a transaction,
-/// which a failure of the check would abort.
-void queue_counter_baseline(session_state& session, server_link& link)
+/// writes to the catalogs are not taken for its DDL. `server` must be idle and outside a
+/// transaction, which a failure of the check would abort.
+void queue_counter_baseline(session_state& session, server_connection& server)
 {
     if (!needs_effect_analysis(session.client, session.checkout) || !expects_effect_check(session))
         return;
-    internal_messages out{session.home(), link, consumer::counter_baseline};
-    if (link.catalog_counters.loses_reported_rows()) {
+    internal_messages out{session.worker(), server, consumer::counter_baseline};
+    if (server.catalog_counters.loses_reported_rows()) {
         // The backend sends a statistics report that is due after the next transaction. Let that be
         // an empty one.
         out.run("SELECT WHERE false").sync();
     }
     // Preparing the check here would show it to a request that lists prepared statements.
     const auto names =
-        std::span{check_names()}.first(is_check_prepared(link, check_names().front()) ? 1 : 0);
-    add_effect_check(out, link, names, !session.client.catalog().refuses_set_config);
+        std::span{check_names()}.first(is_check_prepared(server, check_names().front()) ? 1 : 0);
+    add_effect_check(out, server, names, !session.client.catalog().refuses_set_config);
     out.sync().queue();
 }
 
 }  // namespace
 
-void queue_begin(session_state& session, server_link& link)
+void queue_begin(session_state& session, server_connection& server)
 {
-    internal_messages out{session.home(), link, consumer::prelude};
+    internal_messages out{session.worker(), server, consumer::prelude};
     out.parse({}, session.record.tracker.modes().begin_statement(false)).bind({}, {}).execute({});
     const auto& items = session.work().request.items;
     // A later Bind of the unnamed statement must not run this BEGIN.
     if (!items.empty() && (items.front().type != 'P' || items.front().name_bytes > 0)) {
         out.close_statement({});
-        link.statements.erase(std::string{});
+        server.statements.erase(std::string{});
     }
     out.queue();
     session.transaction.end_deferral();
     session.work().progress.has_sent_deferred_begin = true;
-    session.cluster().counters.count(link.node(), routing::statement_class::other);
+    session.cluster().counters.count(server.node(), routing::statement_class::other);
 }
 
 void record_portal(const transaction& transaction, session_work& work, int node)
@@ -239,7 +240,7 @@ void record_portal(const transaction& transaction, session_work& work, int node)
                                   node);
 }
 
-void send_request(session_state& session, server_link& link, const request_framing& framing)
+void send_request(session_state& session, server_connection& server, const request_framing& framing)
 {
     auto& work = session.work();
     auto& checkout = session.checkout;
@@ -247,31 +248,31 @@ void send_request(session_state& session, server_link& link, const request_frami
     const auto bytes = session.client.input.bytes().first(framing.bytes);
     const bool is_new = !transaction.is_in_request();
     const int main = checkout.main_node();
-    const bool begins = transaction.is_deferred() && link.node() == main;
+    const bool begins = transaction.is_deferred() && server.node() == main;
     always_assert(!begins || (is_new && work.request.sends_deferred_begin));
-    const bool resets = may_reset_inline(session, framing, link);
-    if (is_new) begin_request(session, link, framing, bytes, main);
-    if (lacks_application_name(session.client, link) && link.ledger.is_idle())
-        send_internal_query(session.home(), link, application_name_sql(session.client));
-    if (!link.names_to_close.empty() && link.ledger.is_idle())
-        close_dropped_statements(session.home(), session.record, link,
+    const bool resets = may_reset_inline(session, framing, server);
+    if (is_new) begin_request(session, server, framing, bytes, main);
+    if (lacks_application_name(session.client, server) && server.ledger.is_idle())
+        send_internal_query(session.worker(), server, application_name_sql(session.client));
+    if (!server.names_to_close.empty() && server.ledger.is_idle())
+        close_dropped_statements(session.worker(), session.record, server,
                                  framing.type != request_framing::kind::extended);
-    const bool is_idle = link.ledger.is_idle();
-    if (link.catalog_counters.wants_baseline(session.now()) && is_new && is_idle &&
-        link.node() == main && transaction.status() == 'I' && framing.is_whole) [[unlikely]]
-        queue_counter_baseline(session, link);
+    const bool is_idle = server.ledger.is_idle();
+    if (server.catalog_counters.wants_baseline(session.now()) && is_new && is_idle &&
+        server.node() == main && transaction.status() == 'I' && framing.is_whole) [[unlikely]]
+        queue_counter_baseline(session, server);
     if (framing.type != request_framing::kind::query && is_idle)
-        discard_sequences_before_request(session, link);
-    begin_segment(session, link, framing);
-    link.last_request_at = session.now();
-    if (resets) queue_reset(session, link);
-    if (begins) queue_begin(session, link);
+        discard_sequences_before_request(session, server);
+    begin_segment(session, server, framing);
+    server.last_request_at = session.now();
+    if (resets) queue_reset(session, server);
+    if (begins) queue_begin(session, server);
 
     if (framing.type == request_framing::kind::query) {
-        send_query(session, link, framing, bytes);
+        send_query(session, server, framing, bytes);
     } else {
-        work.portals.place(link.node());
-        send_extended(session, link, bytes);
+        work.portals.place(server.node());
+        send_extended(session, server, bytes);
         // On the primary the rest of the request can be streamed, unless it may use portals on
         // other nodes, or conflict with what the transaction has read there.
         if (work.progress.is_open_ended()) {
@@ -279,26 +280,26 @@ void send_request(session_state& session, server_link& link, const request_frami
                 is_new && session.cluster().cache && only_describes(work.request.items);
             work.progress.continue_in_segments(
                 framing.is_whole &&
-                (work.progress.awaits_bind || link.node() != checkout.main_node() ||
+                (work.progress.awaits_bind || server.node() != checkout.main_node() ||
                  work.standby.has_reads() || session.record.tracker.has_standby_snapshot() ||
-                 (checkout.links.size() > 1 &&
+                 (checkout.connections.size() > 1 &&
                   work.portals.has_on_other_nodes(checkout.main_node()))));
         }
     }
-    if (begins || resets) (void)link.flush();  // the next read detects a failure
+    if (begins || resets) (void)server.flush();  // the next read detects a failure
     if (begins) {
         // This request cannot commit, so the next primary may run it if this one is lost. Unknown
         // code may have effects outside its transaction.
-        const bool has_code =
-            link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
+        const bool has_code = server.residue.has(residue::unknown_state) ||
+                              server.residue.has(residue::names_by_code);
         if (!has_code && !has_unmovable_state(session)) work.retry_buffer.save_request(bytes, true);
     } else if (is_new && transaction.status() == 'T') {
-        save_for_retry_in_transaction(session, link, framing, bytes);
+        save_for_retry_in_transaction(session, server, framing, bytes);
     }
     session.client.input.consume(bytes.size());
 }
 
-const queued_request& resume_queued(session_state& session, server_link& link)
+const queued_request& resume_queued(session_state& session, server_connection& server)
 {
     auto& work = session.work();
     auto& queued = work.pipeline->advance();
@@ -310,31 +311,32 @@ const queued_request& resume_queued(session_state& session, server_link& link)
         queued.effects.writes = routing::extent::database;
     session.client.log_received(bytes);
 
-    begin_request(session, link, framing, bytes, work.pipeline->main_node());
-    begin_segment(session, link, framing);
+    begin_request(session, server, framing, bytes, work.pipeline->main_node());
+    begin_segment(session, server, framing);
     // DISCARD SEQUENCES can be due here only if catalog facts have expired since the request was
     // sent. Leave it to the next request.
-    if (!work.request.is_plain_read() && must_discard_sequences(session, link, work.request.facts))
-        link.residue.add(residue::foreign_sequences);
+    if (!work.request.is_plain_read() &&
+        must_discard_sequences(session, server, work.request.facts))
+        server.residue.add(residue::foreign_sequences);
     if (framing.type == request_framing::kind::query) {
-        note_query(session, link, bytes, true);
-        link.ledger.expect(protocol::expected_kind::query);
+        note_query(session, server, bytes, true);
+        server.ledger.expect(protocol::expected_kind::query);
         work.progress.sent_query(false);
     } else {
         work.progress.await_sync();
         for (const auto& item : work.request.items)
-            note_message(session, link, item, bytes.subspan(item.offset));
+            note_message(session, server, item, bytes.subspan(item.offset));
     }
     if (session.transaction.status() == 'T')
-        save_for_retry_in_transaction(session, link, framing, bytes);
-    if (work.pipeline->was_canceled()) note_cancel_sent(session, link);
+        save_for_retry_in_transaction(session, server, framing, bytes);
+    if (work.pipeline->was_canceled()) note_cancel_sent(session, server);
     return queued;
 }
 
-void note_unanswered(session_state& session, server_link& link)
+void note_unanswered(session_state& session, server_connection& server)
 {
     for (const auto& each : session.work().pipeline->queued()) {
-        record_effects(session, link, each.effects);
+        record_effects(session, server, each.effects);
         session.client.log_received(each.bytes());
         if (!each.request.items.empty() && session.client.settings->log_statement)
             session.client.log_statement(each.request.items.front().statement->text);
@@ -342,14 +344,14 @@ void note_unanswered(session_state& session, server_link& link)
     session.writes.expect_commit();
 }
 
-void send_checks(session_home& home, server_link& link, std::span<const std::string> state_queries,
-                 check_options options)
+void send_checks(worker_context& worker, server_connection& server,
+                 std::span<const std::string> state_queries, check_options options)
 {
     const auto names = std::span{check_names()}.first(!options.prepares       ? 0
                                                       : state_queries.empty() ? 1
                                                                               : 2);
-    internal_messages out{home, link};
-    add_effect_check(out, link, names, options.limits_lock_waits);
+    internal_messages out{worker, server};
+    add_effect_check(out, server, names, options.limits_lock_waits);
     // End the transaction, so that the state check does not see the local lock_timeout. No Sync is
     // used, because the check must be skipped after a timeout.
     if (options.limits_lock_waits && !state_queries.empty()) out.run("BEGIN").run("COMMIT");
@@ -367,10 +369,10 @@ bool may_prepare_checks(const session_record& record)
     });
 }
 
-void forget_prepared_checks(server_link& link)
+void forget_prepared_checks(server_connection& server)
 {
     for (const auto& each : check_names()) {
-        if (is_check_prepared(link, each)) link.statements[each] = {};
+        if (is_check_prepared(server, each)) server.statements[each] = {};
     }
 }
 

@@ -106,7 +106,7 @@ void note_pipelined(session_state& session, const routing::statement_facts& stat
 }
 
 /// Returns true if no check, replay or change of server is due before the session's next request.
-bool has_no_work_due(const session_state& session, const server_link& link)
+bool has_no_work_due(const session_state& session, const server_connection& server)
 {
     const auto& client = session.client;
     const auto& cluster = session.cluster();
@@ -115,12 +115,12 @@ bool has_no_work_due(const session_state& session, const server_link& link)
     const auto& view = *cluster.view;
     if (client.is_over() || client.is_finishing || client.wants_cancel || cluster.paused)
         return false;
-    if (checkout.main_node() != view.primary || link.node() == view.leaving ||
-        !view.is_current(link.node(), link.node_generation) ||
-        checkout.rejects_connections(link.node()))
+    if (checkout.main_node() != view.primary || server.node() == view.leaving ||
+        !view.is_current(server.node(), server.node_generation) ||
+        checkout.rejects_connections(server.node()))
         return false;
-    if (link.cancels_under_way > 0 || link.residue.has(residue::late_cancel) ||
-        link.residue.has(residue::lost) || !link.residue.accepts_messages())
+    if (server.cancels_under_way > 0 || server.residue.has(residue::late_cancel) ||
+        server.residue.has(residue::lost) || !server.residue.accepts_messages())
         return false;
     if (effects.facts_may_be_stale() || effects.commit_may_run_code() || effects.catalog.has_ddl())
         return false;
@@ -152,7 +152,8 @@ bool runs_one_statement(const session_work& work)
 }
 
 /// Makes the current request the first of a pipeline. Returns false if none may follow it.
-bool begin_pipeline(session_state& session, const server_link& link, const request_framing& current)
+bool begin_pipeline(session_state& session, const server_connection& server,
+                    const request_framing& current)
 {
     auto& work = session.work();
     const auto& checkout = session.checkout;
@@ -169,16 +170,16 @@ bool begin_pipeline(session_state& session, const server_link& link, const reque
         return false;
     if (session.channels.is_listening() || checkout.has_extra_slot() || (cache && cache->shared))
         return false;
-    const bool is_main = link.node() == checkout.main_node();
+    const bool is_main = server.node() == checkout.main_node();
     const auto found = pipelined_effects(session, is_main);
     if (!found) return false;
-    work.pipeline = std::make_unique<pipeline>(link.node(), checkout.main_node(),
+    work.pipeline = std::make_unique<pipeline>(server.node(), checkout.main_node(),
                                                session.transaction.status() != 'I', session.now());
     session.causal.begin_pipeline(current.bytes);
     const auto& statement = work.request.facts->first();
     const auto effect = classify_request(statement, *found, is_main);
     const bool writes =
-        effect != request_effect::commit && session.record.tracker.unit_may_commit();
+        effect != request_effect::commit && session.record.tracker.request_may_commit();
     note_pipelined(session, statement, writes ? request_effect::write : effect,
                    work.request.replaces_unnamed());
     return true;
@@ -209,12 +210,12 @@ request_framing frame_next_request(client& client)
 }
 
 /// Analyzes and routes the next request. Returns false if it must wait for the earlier ones.
-bool examine_next(session_state& session, server_link& link, const request_framing& framing,
+bool examine_next(session_state& session, server_connection& server, const request_framing& framing,
                   queued_request& next)
 {
     auto& work = session.work();
     const auto& pipeline = *work.pipeline;
-    const bool is_main = link.node() == pipeline.main_node();
+    const bool is_main = server.node() == pipeline.main_node();
     // The stages examine the current request, so the next one takes its place meanwhile.
     std::swap(work.request, next.request);
     const scope_exit restore{[&] { std::swap(work.request, next.request); }};
@@ -226,34 +227,34 @@ bool examine_next(session_state& session, server_link& link, const request_frami
                                                      framing.type != request_framing::kind::query));
     next.choice = route.choice;
     if (work.request.question || route.choice.target == routing::target::local) return false;
-    if (route.node != link.node() || must_wait(session, route)) {
+    if (route.node != server.node() || must_wait(session, route)) {
         if (!pipeline.forces_primary_reads()) return false;
         next.choice = {routing::target::primary, routing::reason::multi_statement};
     }
-    if (may_conflict(session) && conflict_of(session, framing, link)) return false;
+    if (may_conflict(session) && conflict_of(session, framing, server)) return false;
     work.request.reason = next.choice.reason;
 
     auto found = pipelined_effects(session, is_main);
-    if (!found || !is_ready_for_pipelining(session, link)) return false;
+    if (!found || !is_ready_for_pipelining(session, server)) return false;
     next.effects = std::move(*found);
     next.effect = classify_request(work.request.facts->first(), next.effects, is_main);
-    if (is_main && next.effects.state != 0 && link.residue.has(residue::foreign_sequences))
+    if (is_main && next.effects.state != 0 && server.residue.has(residue::foreign_sequences))
         return false;
     if (next.effect == request_effect::begin) return !pipeline.is_in_block();
     return !pipeline.would_commit(next.effect) || !resolves_commits(session);
 }
 
 /// Appends the request to the connection's output.
-void write_request(session_home& home, server_link& link, const queued_request& queued)
+void write_request(worker_context& worker, server_connection& server, const queued_request& queued)
 {
-    const server_link::scoped_cork cork{link};
-    if (queued.request.items.empty()) link.send(queued.bytes());
+    const server_connection::scoped_cork cork{server};
+    if (queued.request.items.empty()) server.send(queued.bytes());
     for (const auto& item : queued.request.items)
-        write_message(home, link, item, queued.bytes().subspan(item.offset));
+        write_message(worker, server, item, queued.bytes().subspan(item.offset));
 }
 
 /// Returns false if the next request is incomplete or must wait.
-bool send_next(session_state& session, server_link& link)
+bool send_next(session_state& session, server_connection& server)
 {
     auto& client = session.client;
     auto& pipeline = *session.work().pipeline;
@@ -261,14 +262,14 @@ bool send_next(session_state& session, server_link& link)
     if (framed.type == request_framing::kind::none) return false;
     queued_request next;
     if (framed.type == request_framing::kind::broken ||
-        !examine_next(session, link, framed, next)) {
+        !examine_next(session, server, framed, next)) {
         pipeline.close();
         return false;
     }
     next.messages = protocol::as_text(client.input.bytes().first(framed.bytes));
     client.input.consume(framed.bytes);
     // The server may commit before the request becomes the current one.
-    if (session.cluster().cache && link.node() == pipeline.main_node()) {
+    if (session.cluster().cache && server.node() == pipeline.main_node()) {
         session.writes.suspend_results(next.effects, pipeline.cache_guard());
         if (next.effect == request_effect::commit) session.writes.expect_commit();
     }
@@ -276,19 +277,19 @@ bool send_next(session_state& session, server_link& link)
     pipeline.push(std::move(next));
     const auto& sent = pipeline.queued().back();
     note_pipelined(session, sent.request.facts->first(), effect, sent.request.replaces_unnamed());
-    write_request(session.home(), link, sent);
+    write_request(session.worker(), server, sent);
     return true;
 }
 
 }  // namespace
 
-void send_ahead(session_state& session, server_link& link, const request_framing& current)
+void send_ahead(session_state& session, server_connection& server, const request_framing& current)
 {
     auto& work = session.work();
-    if (work.progress.is_open_ended() || link.ledger.is_idle()) return;
+    if (work.progress.is_open_ended() || server.ledger.is_idle()) return;
     if (work.pipeline && !work.pipeline->wants_more()) return;
-    if (!has_no_work_due(session, link)) return;
-    if (!work.pipeline && !begin_pipeline(session, link, current)) return;
+    if (!has_no_work_due(session, server)) return;
+    if (!work.pipeline && !begin_pipeline(session, server, current)) return;
     auto& pipeline = *work.pipeline;
     const auto& checkout = session.checkout;
     if (pipeline.has_advanced() && (pipeline.has_expired(session.now()) ||
@@ -297,7 +298,7 @@ void send_ahead(session_state& session, server_link& link, const request_framing
         return pipeline.close();
     // The requests collect in the connection's output buffer, up to the pipeline's limits. relay()
     // sends them.
-    while (pipeline.has_room() && send_next(session, link)) {
+    while (pipeline.has_room() && send_next(session, server)) {
     }
 }
 

@@ -133,7 +133,8 @@ pending_writes& transaction_writes::cached()
     return *cached_;
 }
 
-void transaction_writes::add(const server_link& primary, const routing::statement_effects& effects)
+void transaction_writes::add(const server_connection& primary,
+                             const routing::statement_effects& effects)
 {
     may_exist_ |= effects.touches_data;
     add_tables(effects);
@@ -157,7 +158,7 @@ task<> transaction_writes::announce_effects(const routing::statement_effects& ef
         if (is_new) tables.push_back(std::move(name));
     });
     if (tables.empty()) co_return;
-    runtime::awaited_value<std::string> begun{client.home.loop, client.events, event_memcached};
+    runtime::awaited_value<std::string> begun{client.worker.loop, client.events, event_memcached};
     shared.begin_writes(tables, begun.deliver());
     co_await client.wait_until([&] { return begun.is_there(); }, {.ends_at = interruption::none});
     cached().note_announced(shared, std::move(tables), begun.take());
@@ -178,7 +179,7 @@ void transaction_writes::add_tables(const routing::statement_effects& effects)
     // Outside a transaction block every statement commits, even one that the configuration declares
     // a read.
     const auto& tracker = session_.record.tracker;
-    if (tracker.unit_may_commit() || !tracker.unit_is_open()) expect_commit();
+    if (tracker.request_may_commit() || !tracker.request_is_open()) expect_commit();
 }
 
 task<> transaction_writes::announce_ddl()
@@ -203,10 +204,10 @@ void transaction_writes::end_in_cache()
     cached_->end(client.cluster().causal.request());
 }
 
-void transaction_writes::abandon(const server_link& link)
+void transaction_writes::abandon(const server_connection& server)
 {
     const bool is_writer =
-        session_.checkout.is_exclusive || link.node() == session_.transaction.writing_node();
+        session_.checkout.is_exclusive || server.node() == session_.transaction.writing_node();
     if (is_writer && session_.effects.catalog.may_have_changed()) {
         session_.cluster().note_possible_ddl(session_.client.catalog());
         // The catalog cache may not learn of the commit, so no result may outlive it.
@@ -218,9 +219,9 @@ void transaction_writes::abandon(const server_link& link)
     const auto& tracker = session_.record.tracker;
     const bool affects_reads =
         session_.client.settings->causal_reads != config::causality::off && !tables_.is_empty() &&
-        (tracker.unit_may_commit() || !tracker.unit_is_open() || has_queued(session_.work()));
+        (tracker.request_may_commit() || !tracker.request_is_open() || has_queued(session_.work()));
     if (affects_cache || affects_reads)
-        session_.cluster().unfinished().keep(affects_cache ? std::move(cached_) : nullptr, link);
+        session_.cluster().unfinished().keep(affects_cache ? std::move(cached_) : nullptr, server);
 }
 
 task<> transaction_writes::announce(const request_framing& framing, bool is_for_primary)
@@ -237,7 +238,7 @@ transaction_writes::look_up_in_memcached(std::vector<std::string> tables, std::s
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
     runtime::awaited_value<shared_results::lookup_result> fetched{
-        session_.home().loop, session_.client.events, event_memcached};
+        session_.worker().loop, session_.client.events, event_memcached};
     session_.cluster().cache->shared->lookup(std::move(tables), std::move(item), fetched.deliver());
     co_await session_.client.wait_until([&] { return fetched.is_there(); },
                                         {.ends_at = interruption::none});

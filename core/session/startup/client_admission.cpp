@@ -86,7 +86,7 @@ task<int> client_login::find_login_node(bool needs_primary, clock::time_point gi
         co_return primary;
     const int other = needs_primary ? -1 : choose_login_standby(false);
     if (other >= 0) co_return other;
-    const auto until = std::min(give_up_at, home_.loop.now() + login_primary_wait);
+    const auto until = std::min(give_up_at, worker_.loop.now() + login_primary_wait);
     if (co_await checkout_.wait_for_primary(until)) co_return client_.cluster().view->primary;
     const int any = choose_login_standby(true);
     if (any >= 0) co_return any;
@@ -100,7 +100,7 @@ task<int> client_login::find_login_node(bool needs_primary, clock::time_point gi
 }
 
 /// Handles a failed login to one server. Returns true if another server should be tried.
-bool client_login::may_try_another(const server_link& link, opening& outcome)
+bool client_login::may_try_another(const server_connection& server, opening& outcome)
 {
     if (client_.is_over() || client_.is_timed_out()) outcome.what = opening::outcome::abandoned;
     if (outcome.what == opening::outcome::other_defaults) {
@@ -110,29 +110,29 @@ bool client_login::may_try_another(const server_link& link, opening& outcome)
                              "The standby has not replayed a change of the role or its defaults."};
     }
     if (outcome.what != opening::outcome::unreachable) return false;
-    checkout_.avoid(link.node());
+    checkout_.avoid(server.node());
     if (outcome.error.sqlstate.empty()) {
         outcome.error = {.sqlstate = "57P03",
                          .message =
-                             fmt::format("failed to create a backend {} connection", link.node()),
+                             fmt::format("failed to create a backend {} connection", server.node()),
                          .detail = outcome.error.message};
     }
     // The client has answered this server's challenge, and no driver takes a second one.
-    if (!link.residue.has(residue::client_secret)) return true;
+    if (!server.residue.has(residue::client_secret)) return true;
     outcome.what = opening::outcome::refused;
     return false;
 }
 
 /// Relays a server's authentication request to the client, and the response back. Returns false if
 /// the login has ended.
-task<bool> client_login::relay_challenge(server_link& link, std::span<const std::byte> challenge,
-                                         bool wants_answer)
+task<bool> client_login::relay_challenge(server_connection& server,
+                                         std::span<const std::byte> challenge, bool wants_answer)
 {
     client_.pool->family->logins.set_shared(false);
     release_waiters();
     if (offers_scram(challenge)) {
         // Omit channel binding, because the client sees pgtorii's certificate or none at all.
-        home_.replies.authentication_sasl(protocol::offered_scram_mechanisms(false));
+        worker_.replies.authentication_sasl(protocol::offered_scram_mechanisms(false));
         client_.send_replies();
     } else {
         client_.send(challenge);
@@ -144,7 +144,7 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
         client_.input.bytes().first(total).subspan(protocol::frame_header::size));
     // The flag "y" claims that the server lacks channel binding. A server that offers it treats
     // this as a downgrade attack.
-    if (link.transport.tls() && answer && answer->data && answer->data->starts_with("y,")) {
+    if (server.transport.tls() && answer && answer->data && answer->data->starts_with("y,")) {
         const protocol::pg_error error{.sqlstate = "28000",
                                        .message = "failed to authenticate with backend using SCRAM",
                                        .detail =
@@ -157,7 +157,7 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
         client_.send_fatal(error);
         co_return false;
     }
-    link.send(client_.input.bytes().first(total));
+    server.send(client_.input.bytes().first(total));
     client_.input.consume(total);
     co_return true;
 }
@@ -171,7 +171,7 @@ bool client_login::is_permanent_limit(const protocol::pg_error& error) const
     const bool is_role_limit = routine == "InitializeSessionUserId";
     if (!is_role_limit && routine != "CheckMyDatabase") return false;
     return std::ranges::none_of(
-        client_.cluster().links.loads(home_.loop.now(), true), [&](const pool_load& each) {
+        client_.cluster().links.loads(worker_.loop.now(), true), [&](const pool_load& each) {
             return each.link_count > 0 && (is_role_limit ? each.user == client_.user()
                                                          : each.database == client_.database());
         });
@@ -182,7 +182,7 @@ bool client_login::is_permanent_limit(const protocol::pg_error& error) const
 /// already spent in the login queue.
 task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
 {
-    const auto give_up_at = home_.loop.now() + client_.settings->failover_hold_timeout - waited;
+    const auto give_up_at = worker_.loop.now() + client_.settings->failover_hold_timeout - waited;
     const bool is_unauthenticated = relays && !client_.pool->credential;
     bool needs_primary = false;
     opening last;
@@ -201,21 +201,21 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
                 last.error = no_room_error(node);
                 break;
             }
-            checkout_.links.push_back(std::move(new_connection));
-            auto& link = *checkout_.links.back();
+            checkout_.connections.push_back(std::move(new_connection));
+            auto& server = *checkout_.connections.back();
             const bool is_settled = needs_primary || node == client_.cluster().view->primary;
             const bool relays_now = relays && (!is_unauthenticated || is_settled);
             checkout::challenge_relay relay;
             if (relays_now) {
-                relay = [this](server_link& server, std::span<const std::byte> challenge_bytes,
-                               bool is_answered) {
-                    return relay_challenge(server, challenge_bytes, is_answered);
+                relay = [this](server_connection& asking,
+                               std::span<const std::byte> challenge_bytes, bool is_answered) {
+                    return relay_challenge(asking, challenge_bytes, is_answered);
                 };
             }
-            last = co_await checkout_.open(link, relay);
+            last = co_await checkout_.open(server, relay);
             if (last.what == opening::outcome::ready) co_return last;
-            const bool can_continue = may_try_another(link, last);
-            checkout_.drop(link);
+            const bool can_continue = may_try_another(server, last);
+            checkout_.drop(server);
             // A standby that lags may lack the role, its password or the database. If the primary
             // has no free connection, report that instead of the standby's rejection.
             if (is_settled && last.error.sqlstate == "53300") primary_full = last.error;
@@ -234,9 +234,9 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
                 break;
             }
         }
-        if (home_.loop.now() >= give_up_at) break;
+        if (worker_.loop.now() >= give_up_at) break;
         const bool was_last = node < 0 || node == client_.cluster().view->primary;
-        if (was_last && home_.loop.now() >= checkout_.outage_wait_end()) break;
+        if (was_last && worker_.loop.now() >= checkout_.outage_wait_end()) break;
     }
     if (last.what == opening::outcome::unreachable) {
         if (last.error.message.empty()) last.error = no_server_error();
@@ -325,7 +325,7 @@ bool client_login::is_cached(login_need need) const
 {
     if (need == login_need::own_connection) return false;
     auto& links = client_.cluster().links;
-    const auto now = home_.loop.now();
+    const auto now = worker_.loop.now();
     if (need == login_need::auth_method && links.demand_of(*client_.pool, now)) return true;
     const auto current = links.current_of(client_.pool);
     return links.welcome_of(*current, now - client_.settings->auth_cache_expire) &&
@@ -337,12 +337,12 @@ bool client_login::is_cached(login_need need) const
 task<std::optional<opening>> client_login::log_in_at_server(login_need need, bool relays)
 {
     co_await wait_while_paused();
-    const auto arrived = home_.loop.now();
+    const auto arrived = worker_.loop.now();
     if (!client_.is_replication && client_.settings->auth_cache_expire.count() > 0) {
         const auto family = client_.pool->family;
         queued_.emplace(std::shared_ptr<login_queue>{family, &family->logins},
-                        [&home = home_, id = client_.id] {
-                            home.loop.post([&home, id] { home.wake(id, event_login); });
+                        [&worker = worker_, id = client_.id] {
+                            worker.loop.post([&worker, id] { worker.wake(id, event_login); });
                         });
         while (queued_->current() == login_queue::state::waiting) {
             if (!co_await wait_for_login_step()) break;
@@ -353,7 +353,7 @@ task<std::optional<opening>> client_login::log_in_at_server(login_need need, boo
     if (client_.is_over() || client_.is_timed_out())
         outcome.emplace().what = opening::outcome::abandoned;
     else if (!is_cached(need))
-        outcome = co_await open_unless_cached(need, relays, home_.loop.now() - arrived);
+        outcome = co_await open_unless_cached(need, relays, worker_.loop.now() - arrived);
     if (outcome)
         share_failure(need, *outcome);
     else
@@ -372,7 +372,7 @@ void client_login::share_failure(login_need need, const opening& outcome)
         break;
     case opening::outcome::challenged:
         if (need != login_need::auth_method || !outcome.asked) break;
-        client_.cluster().links.set_demand(*client_.pool, *outcome.asked, home_.loop.now());
+        client_.cluster().links.set_demand(*client_.pool, *outcome.asked, worker_.loop.now());
         client_.pool->family->logins.set_shared(true);
         break;
     // Each waiter has its own time left to find a server.
@@ -425,7 +425,7 @@ task<> client_login::verify_password_again(clock::time_point accepted_at)
             co_await pause_login(verification_poll);
             continue;
         }
-        const auto since = home_.loop.now() - verified_password_lifetime;
+        const auto since = worker_.loop.now() - verified_password_lifetime;
         if (accepted_at > since || login_pool->login.is_verified_after(since)) co_return;
         if (login_pool->login.begin_verification(since)) break;
     }
@@ -437,7 +437,7 @@ task<> client_login::verify_password_again(clock::time_point accepted_at)
     }
     // A client that disconnects early has not verified the password for the other clients.
     if (client_.is_over()) co_return login_pool->login.abandon_verification();
-    login_pool->login.finish_verification(home_.loop.now());
+    login_pool->login.finish_verification(worker_.loop.now());
 }
 
 task<> client_login::log_in_for_verification()
@@ -456,10 +456,10 @@ task<> client_login::log_in_for_verification()
         co_return checkout_.release_pool_slots();
     }
     const auto login_pool = client_.pool;
-    auto& link = *checkout_.links.emplace_back(std::move(new_connection));
+    auto& server = *checkout_.connections.emplace_back(std::move(new_connection));
     timeout_.stop();
     timeout_.start(verification_timeout);
-    const auto outcome = co_await checkout_.open(link, {});
+    const auto outcome = co_await checkout_.open(server, {});
     timeout_.stop();
     timeout_.start(client_.settings->authentication_timeout);
     // Stop trusting the cached login if changed defaults have led to another pool, or if the server
@@ -468,7 +468,7 @@ task<> client_login::log_in_for_verification()
         (outcome.what == opening::outcome::ready && !outcome.is_proven))
         links.retire(*client_.pool);
     // Keeping the connection would grow the pool with each verification.
-    checkout_.drop(link);
+    checkout_.drop(server);
     checkout_.release_pool_slots();
 }
 

@@ -83,7 +83,7 @@ constexpr std::chrono::seconds relay_timeout{1};
 }  // namespace
 
 /// The client has shown that he knows this secret, or needs none: from here on he is one of the
-/// pool that its links are opened for.
+/// pool that its connections are opened for.
 void client_login::adopt_credential(credential_ptr proven)
 {
     checkout_.release_pool_slots();
@@ -99,7 +99,7 @@ task<bool> client_login::check_md5(credential_ptr known)
     std::array<std::byte, 4> salt{};
     if (RAND_bytes(reinterpret_cast<unsigned char*>(salt.data()), salt.size()) != 1)
         co_return false;
-    home_.replies.authentication_md5_password(salt);
+    worker_.replies.authentication_md5_password(salt);
     client_.send_replies();
     const auto body = co_await read_answer(false);
     if (!body) co_return false;
@@ -123,11 +123,11 @@ task<bool> client_login::check_md5(credential_ptr known)
 /// tell from a real one.
 task<std::optional<protocol::scram_verifier>> client_login::verifier_for(credential_ptr known)
 {
-    auto mock = home_.login->mock_verifier(client_.user());
+    auto mock = worker_.login->mock_verifier(client_.user());
     if (!mock) co_return std::nullopt;
     auto& usual = client_.cluster().iteration_count;
     if (!known || !known->is_fit_for(challenge::scram)) {
-        if (home_.login->credentials.empty() && usual > 0) mock->iteration_count = usual;
+        if (worker_.login->credentials.empty() && usual > 0) mock->iteration_count = usual;
         co_return *mock;
     }
     if (auto made = known->verifier()) {
@@ -136,7 +136,7 @@ task<std::optional<protocol::scram_verifier>> client_login::verifier_for(credent
         co_return made;
     }
     const auto derive = [known, salt = mock->salt] { return known->make_verifier(salt); };
-    auto made = co_await run_on_side_thread(home_.services.calculations, derive);
+    auto made = co_await run_on_side_thread(worker_.services.calculations, derive);
     co_return made ? std::move(*made) : std::nullopt;
 }
 
@@ -147,7 +147,7 @@ task<bool> client_login::check_scram(credential_ptr known)
     if (!verifier || !nonce) co_return false;
     const auto end_point = end_point_of(client_.socket);
     protocol::scram_server server{*verifier, std::move(*nonce), end_point};
-    home_.replies.authentication_sasl(protocol::offered_scram_mechanisms(end_point.has_value()));
+    worker_.replies.authentication_sasl(protocol::offered_scram_mechanisms(end_point.has_value()));
     client_.send_replies();
 
     auto body = co_await read_answer(true);
@@ -161,7 +161,7 @@ task<bool> client_login::check_scram(credential_ptr known)
     std::string data{first->data.value_or("")};
     if (!first->data) {
         // It wants to be asked first. Source: PostgreSQL, CheckSASLAuth.
-        home_.replies.authentication_sasl_continue({});
+        worker_.replies.authentication_sasl_continue({});
         client_.send_replies();
         body = co_await read_answer(true);
         if (!body) co_return false;
@@ -169,7 +169,7 @@ task<bool> client_login::check_scram(credential_ptr known)
     }
     auto told = server.client_first(mechanism, data);
     if (told) {
-        home_.replies.authentication_sasl_continue(*told);
+        worker_.replies.authentication_sasl_continue(*told);
         client_.send_replies();
         body = co_await read_answer(true);
         if (!body) co_return false;
@@ -189,7 +189,7 @@ task<bool> client_login::check_scram(credential_ptr known)
         co_await refuse_login(protocol::scram_failed(told.error(), client_.user()), std::move(why));
         co_return false;
     }
-    home_.replies.authentication_sasl_final(*told);
+    worker_.replies.authentication_sasl_final(*told);
     client_.send_replies();
     if (known) known->learn(server.client_keys());
     co_return true;
@@ -234,7 +234,7 @@ task<bool> client_login::check_clear_text(credential_ptr known)
         const auto compare = [known, typed, name = std::string{client_.user()}] {
             return known->is_shown_by(*typed, name);
         };
-        const auto is_right = co_await run_on_side_thread(home_.services.calculations, compare);
+        const auto is_right = co_await run_on_side_thread(worker_.services.calculations, compare);
         if (!is_right) co_return false;
         if (!*is_right) {
             co_await refuse_login(protocol::password_failed(client_.user()),
@@ -255,7 +255,7 @@ task<bool> client_login::check_externally(login_rules_ptr rules, const config::h
     // The rules live as long as the record is looked at.
     const auto ask = [typed, name = std::string{client_.user()}, host = client_.peer_host, rules,
                       &record] { return ask_elsewhere(record, name, typed->password(), host); };
-    const auto verdict = co_await run_on_side_thread(home_.services.look_ups, ask);
+    const auto verdict = co_await run_on_side_thread(worker_.services.look_ups, ask);
     if (!verdict) co_return false;
     if (!verdict->is_right) {
         co_await pause_login(verdict->delay);
@@ -275,18 +275,18 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
     user_facts found{.credential = rules.find(client_.user()), .roles = {}};
     const bool has_question = !found.credential && !client_.settings->auth_query.empty();
     if (!has_question && !rules.names_roles) co_return found;
-    const auto give_up = home_.loop.now() + user_wait_limit;
+    const auto give_up = worker_.loop.now() + user_wait_limit;
     user_facts_ptr told;
     bool was_open = false;  // when it was asked; the directory may learn of a server a bit later
     for (;;) {
-        runtime::awaited_value<user_facts_ptr> answer{home_.loop, client_.events, event_login};
+        runtime::awaited_value<user_facts_ptr> answer{worker_.loop, client_.events, event_login};
         client_.cluster().users.ask(std::string{client_.user()}, has_question, answer.deliver(),
                                     answer.is_wanted());
         while (!answer.is_there()) {
             if (!co_await wait_for_login_step()) co_return std::nullopt;
         }
         told = answer.take();
-        if (told || was_open || home_.loop.now() >= give_up) break;
+        if (told || was_open || worker_.loop.now() >= give_up) break;
         // The servers are starting, gone, or not looked at yet: clients without such a look-up wait
         // for them, too.
         was_open = has_open_node(*client_.cluster().view) && client_.cluster().view->primary >= 0;
@@ -327,7 +327,7 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
     auto answer = rules.hba.match(question);
     if (answer.what == config::hba_answer::kind::needs_name) {
         const auto look_up = [peer = *peer] { return peer_name_of(peer); };
-        const auto found = co_await run_on_side_thread(home_.services.names, look_up);
+        const auto found = co_await run_on_side_thread(worker_.services.names, look_up);
         if (!found) co_return nullptr;
         using state = config::hba_question::name_state;
         question.name = found->empty() ? state::unknown : state::known;
@@ -386,7 +386,7 @@ task<bool> client_login::check_certificate(const login_rules& rules,
 /// pool_hba.conf decides, before any server hears of the client.
 task<bool> client_login::authenticate_by_hba(const protocol::startup_result& asked)
 {
-    const auto rules = home_.login;  // those of now, whatever a reload does meanwhile
+    const auto rules = worker_.login;  // those of now, whatever a reload does meanwhile
     std::optional<user_facts> facts;
     if (rules->names_roles) facts = co_await look_up_user(*rules);
     if (rules->names_roles && !facts) co_return false;
@@ -421,27 +421,27 @@ task<bool> client_login::authenticate_by_hba(const protocol::startup_result& ask
 
 /// Without pool_hba.conf a client has to do what a server asks of him. Where we have a secret of
 /// his that answers the server, we ask him the same; else the server's challenge goes through to
-/// him, and the link that he proves himself on is all that he gets.
+/// him, and the connection that he proves himself on is all that he gets.
 task<bool> client_login::authenticate_by_server_method()
 {
     auto& pool = client_.cluster().links;
     // They ask for nothing.
-    if (pool.welcome_of(*client_.pool, home_.loop.now() - client_.settings->auth_cache_expire))
+    if (pool.welcome_of(*client_.pool, worker_.loop.now() - client_.settings->auth_cache_expire))
         co_return true;
-    const auto rules = home_.login;  // a reload may replace them before the answer is there
+    const auto rules = worker_.login;  // a reload may replace them before the answer is there
     const auto facts = co_await look_up_user(*rules);
     if (!facts) co_return false;
     const auto& known = facts->credential;
     const bool asks_clear_text =
         !known && client_.settings->allow_clear_text_frontend_auth &&
         (client_.socket.tls() || !client_.settings->clear_text_requires_ssl);
-    auto demand = pool.demand_of(*client_.pool, home_.loop.now());
+    auto demand = pool.demand_of(*client_.pool, worker_.loop.now());
     while (!demand) {
         const auto outcome =
             co_await log_in_at_server(login_need::auth_method, !known && !asks_clear_text);
         if (!outcome) {
             if (is_cached(login_need::acceptance)) co_return true;
-            demand = pool.demand_of(*client_.pool, home_.loop.now());
+            demand = pool.demand_of(*client_.pool, worker_.loop.now());
             continue;
         }
         if (outcome->what == opening::outcome::ready) co_return true;
@@ -466,7 +466,7 @@ task<bool> client_login::authenticate_by_server_method()
 task<bool> client_login::authenticate_without_servers(const protocol::startup_result& asked)
 {
     if (!client_.settings->enable_pool_hba) {
-        const auto rules = home_.login;
+        const auto rules = worker_.login;
         const auto facts = co_await look_up_user(*rules);
         if (!facts) co_return false;
         const auto& known = facts->credential;
@@ -539,7 +539,7 @@ task<bool> client_login::wait_for_login_step()
 task<std::size_t> client_login::await_answer(bool wants_sasl)
 {
     runtime::deadline response_deadline{client_.events, event_pause};
-    if (checkout_.has_primary_slot()) home_.loop.arm(response_deadline, relay_timeout);
+    if (checkout_.has_primary_slot()) worker_.loop.arm(response_deadline, relay_timeout);
     for (;;) {
         const auto buffered = client_.input.bytes();
         const auto header = protocol::peek_header(buffered);
@@ -567,7 +567,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
                 {.sqlstate = "57P03",
                  .message = fmt::format("server {} went down while it waited for the "
                                         "client's password",
-                                        checkout_.links.back()->node())});
+                                        checkout_.connections.back()->node())});
             co_return 0;
         }
         if (!response_deadline.has_passed()) continue;
@@ -577,7 +577,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
             refuse_answer(protocol::authentication_late());
             co_return 0;
         }
-        home_.loop.arm(response_deadline, relay_timeout);
+        worker_.loop.arm(response_deadline, relay_timeout);
     }
 }
 
@@ -598,7 +598,7 @@ task<std::optional<config::secret>> client_login::read_answer(bool wants_sasl)
 /// Asks for the password in clear text. Returns null if the login has ended.
 task<credential_ptr> client_login::ask_for_password()
 {
-    home_.replies.authentication_cleartext_password();
+    worker_.replies.authentication_cleartext_password();
     client_.send_replies();
     const auto body = co_await read_answer(false);
     if (!body) co_return nullptr;

@@ -51,10 +51,10 @@ task<bool> client_login::log_in()
         const bool is_physical = asked.replication == protocol::replication_mode::physical;
         asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
     }
-    checkout_.select_cluster(home_.cluster_for(asked.database));
+    checkout_.select_cluster(worker_.cluster_for(asked.database));
     join_pool(asked);
     if (client_.settings->log_hostname) co_await resolve_peer_name();
-    const auto key = home_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
+    const auto key = worker_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
     client_.pid = key.pid;
     client_.has_cancel_key = true;
     if (client_.settings->log_connections) {
@@ -66,7 +66,7 @@ task<bool> client_login::log_in()
     if (!co_await (is_for_console ? authenticate_for_console(asked) : authenticate(asked)))
         co_return false;
     client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
-    home_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
+    worker_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
     if (is_for_console) {
         watch_own_role();
         enter_console(key);
@@ -162,7 +162,7 @@ void client_login::become_server_user(const std::string& user)
 {
     has_server_user_ = true;
     if (user != client_.user()) watch_own_role();
-    auto known = home_.login->find_for_servers(user);
+    auto known = worker_.login->find_for_servers(user);
     if (user == client_.user() && !(known && known->can_prove())) known = client_.pool->credential;
     if (known && !known->can_prove()) known = nullptr;
     if (may_use_password_command(user)) known = credential::of_command();
@@ -178,8 +178,8 @@ task<> client_login::resolve_peer_name()
     constexpr std::chrono::seconds patience{1};
     const auto address = config::ip_address::parse(client_.peer_host);
     if (!address) co_return;
-    runtime::awaited_value<std::string> name{home_.loop, client_.events, event_login};
-    const bool is_taken = home_.services.names.run(
+    runtime::awaited_value<std::string> name{worker_.loop, client_.events, event_login};
+    const bool is_taken = worker_.services.names.run(
         [address = *address, deliver = name.deliver(), is_wanted = name.is_wanted()] {
             if (is_wanted()) deliver(host_name_of(address));
         },
@@ -202,7 +202,7 @@ void client_login::enter_console(const cancel_key& key)
                                       {"integer_datetimes", "on"},
                                       {"is_superuser", "on"},
                                       {"standard_conforming_strings", "on"}},
-                       .told_at = home_.loop.now()};
+                       .told_at = worker_.loop.now()};
     send_startup_messages(told, key, {});
 }
 
@@ -210,9 +210,9 @@ void client_login::enter_console(const cancel_key& key)
 /// welcome is his too; else one is asked.
 task<bool> client_login::enter(const cancel_key& key)
 {
-    while (checkout_.links.empty()) {
+    while (checkout_.connections.empty()) {
         const auto known = co_await find_cached_login();
-        if (!checkout_.links.empty()) break;
+        if (!checkout_.connections.empty()) break;
         if (known) {
             if (client_.is_timed_out() && !client_.is_over())
                 client_.send_fatal(protocol::authentication_late());
@@ -232,9 +232,9 @@ task<std::shared_ptr<const welcome>> client_login::find_cached_login()
 {
     co_await join_current_pool();
     auto known = client_.cluster().links.welcome_of(
-        *client_.pool, home_.loop.now() - client_.settings->auth_cache_expire);
+        *client_.pool, worker_.loop.now() - client_.settings->auth_cache_expire);
     if (known) co_await checkout_.connect_during_login(needs_server_check_);
-    if (known && checkout_.links.empty() && needs_server_check_)
+    if (known && checkout_.connections.empty() && needs_server_check_)
         co_await verify_password_again(known->told_at);
     if (client_.pool->login.is_retired()) known = nullptr;
     co_return known;
@@ -268,7 +268,7 @@ task<bool> client_login::complete_server_login(opening outcome)
     if (needs_server_check_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
         // A server that asks for nothing can't tell us whether the password is right; and what
         // else it says of the user is nobody's business who has not proven to be him.
-        if (is_in) checkout_.drop(*checkout_.links.back());
+        if (is_in) checkout_.drop(*checkout_.connections.back());
         release_waiters();
         co_await refuse_login(
             protocol::password_failed(client_.user()),
@@ -286,38 +286,38 @@ task<bool> client_login::complete_server_login(opening outcome)
 bool client_login::finish_login_with_connection(const cancel_key& key)
 {
     checkout_.note_authenticated();
-    auto& link = *checkout_.links.back();
+    auto& server = *checkout_.connections.back();
     // These sessions cannot exist without their connection.
-    const bool is_exclusive = link.residue.has(residue::client_secret) || client_.is_replication;
-    if (checkout_.is_for_logins_only(link.node())) {
+    const bool is_exclusive = server.residue.has(residue::client_secret) || client_.is_replication;
+    if (checkout_.is_for_logins_only(server.node())) {
         if (is_exclusive) client_.send_fatal(no_server_error());
-        const bool is_in = !is_exclusive && admit(checkout_.startup_parameters_of(link), key, {});
-        checkout_.drop(link);
+        const bool is_in = !is_exclusive && admit(checkout_.startup_parameters_of(server), key, {});
+        checkout_.drop(server);
         checkout_.release_pool_slots();
         return is_in;
     }
     // Such a session reads where it has logged in, however far that server lags.
     if (is_exclusive && client_.settings->causal_reads == config::causality::cluster &&
-        link.node() != client_.cluster().view->primary) {
+        server.node() != client_.cluster().view->primary) {
         client_.send_fatal({.sqlstate = "57P03",
                             .message = "no primary server is available",
                             .detail = "With causal_reads = cluster, a session whose password "
                                       "pgtorii does not know needs the primary."});
-        checkout_.drop(link);
+        checkout_.drop(server);
         checkout_.release_pool_slots();
         return false;
     }
     checkout_.is_exclusive = is_exclusive;
-    const auto told = checkout_.startup_parameters_of(link);
-    if (has_server_user_) link.login_notices.clear();  // they are about another role
-    const bool is_in = admit(told, key, std::exchange(link.login_notices, {}));
+    const auto told = checkout_.startup_parameters_of(server);
+    if (has_server_user_) server.login_notices.clear();  // they are about another role
+    const bool is_in = admit(told, key, std::exchange(server.login_notices, {}));
     // What a standby asks for nothing may need a password at the primary: that is no proof for the
     // next.
     const bool is_proof =
-        client_.pool->credential || link.node() == client_.cluster().view->primary;
+        client_.pool->credential || server.node() == client_.cluster().view->primary;
     if (!is_exclusive && is_proof) checkout_.cache_startup_parameters(told);
     client_.pool->family->logins.set_shared(!is_exclusive &&
-                                            !link.residue.has(residue::login_trigger));
+                                            !server.residue.has(residue::login_trigger));
     checkout_.keep_or_release_login_connection();
     return is_in;
 }
@@ -329,7 +329,7 @@ bool client_login::admit(const welcome& told, const cancel_key& key,
 {
     const auto user = client_.login_user();
     const auto database = client_.login_database();
-    const auto limit = home_.services.clients.add(*home_.settings, user, database);
+    const auto limit = worker_.services.clients.add(*worker_.settings, user, database);
     if (!limit) {
         client_.slot = client_slot::counted;
         send_startup_messages(told, key, notices);
@@ -337,7 +337,7 @@ bool client_login::admit(const welcome& told, const cancel_key& key,
     }
     watch_role(told);  // the pool may cache this login
     const auto kind = limit->is_user_limit ? client_limit::user : client_limit::database;
-    home_.figures.rejected_by(kind).add();
+    worker_.figures.rejected_by(kind).add();
     const protocol::pg_error error{
         .sqlstate = "53300",
         .message = limit->is_user_limit
@@ -357,54 +357,54 @@ void client_login::send_startup_messages(const welcome& told, const cancel_key& 
                                          std::span<const std::byte> notices)
 {
     watch_role(told);
-    home_.replies.authentication_ok();
-    home_.replies.raw(notices);
+    worker_.replies.authentication_ok();
+    worker_.replies.raw(notices);
     const std::span made{told.messages};
-    home_.replies.raw(made.first(told.name_at));
+    worker_.replies.raw(made.first(told.name_at));
     for (const auto& [name, value] : told.parameters) {
         const bool is_name = name == "application_name";
         const auto own_value = is_name && client_.pool->shares_names
                                    ? client_.startup_application_name()
                                    : std::string_view{value};
-        if (is_name || told.messages.empty()) home_.replies.parameter_status(name, own_value);
+        if (is_name || told.messages.empty()) worker_.replies.parameter_status(name, own_value);
         client_.note_parameter(name, own_value);
     }
-    home_.replies.raw(made.subspan(told.name_at));
-    home_.replies.backend_key_data(key.pid, key.secret);
-    home_.replies.ready_for_query('I');
+    worker_.replies.raw(made.subspan(told.name_at));
+    worker_.replies.backend_key_data(key.pid, key.secret);
+    worker_.replies.ready_for_query('I');
     client_.send_replies();
 }
 
 void client_wait::continue_step()
 {
     if (check_.is_armed()) return;
-    auto& home = client_.home;
-    auto& pressure = home.services.pressure;
+    auto& worker = client_.worker;
+    auto& pressure = worker.services.pressure;
     if (!since_) {
-        since_ = home.loop.now();
+        since_ = worker.loop.now();
         pressure.begin_wait();
     } else {
         was_slow_ = true;
         // If input is unread, the delay is the worker's fault, not the client's.
         if (!runtime::has_input(client_.socket.fd()) &&
-            pressure.evict(home.limits().login_count, *since_, home.loop.now())) {
+            pressure.evict(worker.limits().login_count, *since_, worker.loop.now())) {
             since_.reset();
-            home.evict_login(client_.id);
+            worker.evict_login(client_.id);
         }
     }
-    home.loop.arm(check_, login_pressure::check_period);
+    worker.loop.arm(check_, login_pressure::check_period);
 }
 
 void client_wait::end_step()
 {
     check_.disarm();
-    if (since_) client_.home.services.pressure.end_wait();
+    if (since_) client_.worker.services.pressure.end_wait();
     since_.reset();
 }
 
 void client_wait::note_success()
 {
-    if (was_slow_) client_.home.services.pressure.note_slow_login(client_.home.loop.now());
+    if (was_slow_) client_.worker.services.pressure.note_slow_login(client_.worker.loop.now());
 }
 
 }  // namespace pgtorii::core

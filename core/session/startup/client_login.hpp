@@ -52,8 +52,7 @@ inline constexpr const char* unknown_password_hint =
 
 /// Takes a client from the accepted socket to the first ReadyForQuery. client_login.cpp has the
 /// order of the steps: client_startup.cpp (the first packets), client_authentication.cpp (the
-/// user), client_passwords.cpp (the client's answers), client_admission.cpp (a server),
-/// shared_login.cpp (one answer for many logins) and client_revalidation.cpp (later changes).
+/// user) and client_admission.cpp (a server).
 ///
 /// Invariants:
 /// - An unauthenticated client learns nothing about users.
@@ -75,7 +74,7 @@ private:
 
     client_login(client& client, checkout& checkout)
         : client_(client),
-          home_(client.home),
+          worker_(client.worker),
           checkout_(checkout)
     {
     }
@@ -123,10 +122,10 @@ private:
     protocol::pg_error no_server_error() const;
     int choose_login_standby(bool accepts_any) const;
     runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up_at);
-    bool may_try_another(const server_link& link, opening& outcome);
+    bool may_try_another(const server_connection& server, opening& outcome);
     runtime::task<> report_login_failure(opening outcome);
-    runtime::task<bool> relay_challenge(server_link& link, std::span<const std::byte> challenge,
-                                        bool wants_answer);
+    runtime::task<bool> relay_challenge(server_connection& server,
+                                        std::span<const std::byte> challenge, bool wants_answer);
 
     runtime::task<bool> authenticate_by_hba(const protocol::startup_result& startup);
     runtime::task<bool> authenticate_by_server_method();
@@ -160,7 +159,7 @@ private:
     runtime::task<std::optional<std::invoke_result_t<Work>>>
     run_on_side_thread(runtime::side_threads& where, Work work)
     {
-        runtime::awaited_value<std::invoke_result_t<Work>> value{home_.loop, client_.events,
+        runtime::awaited_value<std::invoke_result_t<Work>> value{worker_.loop, client_.events,
                                                                  event_login};
         const bool is_taken = where.run(
             [deliver = value.deliver(), is_wanted = value.is_wanted(), work = std::move(work)] {
@@ -178,7 +177,7 @@ private:
     }
 
     client& client_;
-    session_home& home_;
+    worker_context& worker_;
     checkout& checkout_;
     std::optional<login_queue::entry> queued_;
     client_wait wait_{client_};

@@ -32,7 +32,7 @@ constexpr std::array consent{std::byte{'S'}};
 void refuse_packet(client& client, const protocol::startup_result& packet)
 {
     if (protocol::proxy_protocol_version(client.unread()) != 0)
-        client.home.figures.of(proxy_header_result::unexpected).add();
+        client.worker.figures.of(proxy_header_result::unexpected).add();
     client.log(config::message_level::log,
                {.message = packet.error.message,
                 .detail = fmt::format("startup packet from host={} port={}", client.peer_name(),
@@ -40,7 +40,7 @@ void refuse_packet(client& client, const protocol::startup_result& packet)
                 .hint = packet.error.hint});
     if (packet.is_silent) return;
     if (packet.is_before_v3) {
-        client.home.replies.error_response_before_v3(packet.error);
+        client.worker.replies.error_response_before_v3(packet.error);
         client.send_replies();
     } else {
         client.send_fatal(packet.error);
@@ -68,7 +68,7 @@ runtime::task<header_status> read_proxy_header(client& client, client_wait& wait
     }
     if (header.what == kind::missing) co_return header_status::missing;
     if (header.what == kind::invalid) {
-        client.home.figures.of(proxy_header_result::invalid).add();
+        client.worker.figures.of(proxy_header_result::invalid).add();
         client.log(config::message_level::log,
                    fmt::format("invalid PROXY protocol header: {}", header.error),
                    fmt::format("host={} port={}", client.peer_host, client.peer_port));
@@ -83,7 +83,8 @@ runtime::task<header_status> read_proxy_header(client& client, client_wait& wait
         client.note(event_client_in);  // input that did not fit into the buffer has no event
     }
     const bool has_address = header.what == kind::proxied;
-    client.home.figures.of(has_address ? proxy_header_result::proxied : proxy_header_result::local)
+    client.worker.figures
+        .of(has_address ? proxy_header_result::proxied : proxy_header_result::local)
         .add();
     if (has_address) {
         client.peer_host = std::move(header.host);
@@ -94,7 +95,7 @@ runtime::task<header_status> read_proxy_header(client& client, client_wait& wait
 
 void refuse_without_proxy_header(client& client)
 {
-    client.home.figures.of(proxy_header_result::missing).add();
+    client.worker.figures.of(proxy_header_result::missing).add();
     client.log(config::message_level::log,
                {.message = protocol::proxy_header_required,
                 .detail = fmt::format("host={} port={}", client.peer_host, client.peer_port),
@@ -108,14 +109,14 @@ void refuse_without_proxy_header(client& client)
 /// Returns false if no session of this instance has the cancel key.
 runtime::task<bool> cancel_locally(client& client, const protocol::startup_result& request)
 {
-    auto& services = client.home.services;
+    auto& services = client.worker.services;
     const auto owner = services.cancels.find(request.cancel_pid, request.cancel_secret);
     if (!owner) co_return false;
-    const runtime::awaited_value<bool> done{client.home.loop, client.events, event_login};
+    const runtime::awaited_value<bool> done{client.worker.loop, client.events, event_login};
     services.run_on(owner->worker, [owner, pid = request.cancel_pid, id = request.peer_request_id,
-                                    deliver = done.deliver()](session_home& worker) {
-        if (!id || worker.services.cancels.add_request(pid, *id))
-            worker.wake(owner->session, event_cancel);
+                                    deliver = done.deliver()](worker_context& there) {
+        if (!id || there.services.cancels.add_request(pid, *id))
+            there.wake(owner->session, event_cancel);
         deliver(true);
     });
     co_await client.wait_until([&] { return done.is_there(); }, {.ends_at = interruption::none});
@@ -127,10 +128,10 @@ runtime::task<bool> cancel_locally(client& client, const protocol::startup_resul
 runtime::task<cancel_outcome> cancel_at_peers(client& client,
                                               const protocol::startup_result& request)
 {
-    auto* const peers = client.home.services.peers;
+    auto* const peers = client.worker.services.peers;
     if (!peers || (client.settings->peer_hosts.empty() && !client.settings->use_watchdog))
         co_return cancel_outcome{cancel_result::unknown};
-    runtime::awaited_value<cancel_outcome> outcome{client.home.loop, client.events, event_login};
+    runtime::awaited_value<cancel_outcome> outcome{client.worker.loop, client.events, event_login};
     peers->forward({.key = {request.cancel_pid, request.cancel_secret},
                     .client_host = client.peer_host,
                     .is_encrypted = client.socket.tls() != nullptr,
@@ -166,7 +167,7 @@ runtime::task<> serve_cancel_request(client& client, const protocol::startup_res
     cancel_outcome outcome{cancel_result::local};
     if (!co_await cancel_locally(client, request))
         outcome = co_await cancel_at_peers(client, request);
-    client.home.figures.of(outcome.result).add();
+    client.worker.figures.of(outcome.result).add();
     if (outcome.result == cancel_result::unknown)
         client.log(config::message_level::log, "invalid cancel key");
     else if (!outcome.error.empty())
@@ -183,9 +184,9 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
     // Mostly its first packet has come with it.
     client_.socket.expect_input();
     client_.note(event_client_in);
-    const bool is_shutting_down = home_.services.refuses_logins;
+    const bool is_shutting_down = worker_.services.refuses_logins;
     auto header = header_status::accepted;
-    if (home_.is_load_balancer(client_.peer_host))
+    if (worker_.is_load_balancer(client_.peer_host))
         header = co_await read_proxy_header(client_, wait_);
     if (header == header_status::failed) co_return false;
     for (;;) {
@@ -233,7 +234,7 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
             }
             if (!take_client_slot(asked)) co_return false;
             if (asked.needs_negotiation()) {
-                home_.replies.negotiate_protocol_version(asked.minor_served(), asked.negotiated);
+                worker_.replies.negotiate_protocol_version(asked.minor_served(), asked.negotiated);
                 client_.send_replies();
             }
             co_return true;
@@ -246,8 +247,8 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
 /// why it is refused.
 bool client_login::take_client_slot(const protocol::startup_result& asked)
 {
-    auto& count = home_.services.client_count;
-    const auto& limits = home_.limits();
+    auto& count = worker_.services.client_count;
+    const auto& limits = worker_.limits();
     // An administrator gets into the console of a full house.
     constexpr std::size_t console_places = 10;
     const bool is_for_console = !client_.settings->console_database.empty() &&
@@ -255,12 +256,12 @@ bool client_login::take_client_slot(const protocol::startup_result& asked)
     const auto places = limits.client_count + (is_for_console ? console_places : 0);
     // Somebody who only pretends to log in has no right to the last place.
     constexpr std::chrono::seconds patience{1};
-    if (count++ < places || home_.make_room(patience)) {
+    if (count++ < places || worker_.make_room(patience)) {
         client_.slot = client_slot::held;
-        home_.begin_login(client_.id);
+        worker_.begin_login(client_.id);
         return true;
     }
-    home_.figures.rejected_by(client_limit::total).add();
+    worker_.figures.rejected_by(client_limit::total).add();
     --count;
     // Pgpool-II's words, and PostgreSQL's.
     const protocol::pg_error full{.sqlstate = "53300",
@@ -280,7 +281,7 @@ bool client_login::take_client_slot(const protocol::startup_result& asked)
 /// As at PostgreSQL, there is no TLS on Unix sockets.
 bool client_login::accepts_tls() const
 {
-    return home_.tls.clients && client_.peer_host != "[local]";
+    return worker_.tls.clients && client_.peer_host != "[local]";
 }
 
 task<bool> client_login::answer_ssl_request(protocol::startup_parser& parser)
@@ -306,7 +307,7 @@ task<bool> client_login::answer_ssl_request(protocol::startup_parser& parser)
 /// connection is of no use any more.
 task<bool> client_login::encrypt(protocol::startup_parser& parser, bool is_direct)
 {
-    const auto context = home_.tls.clients;
+    const auto context = worker_.tls.clients;
     if (client_.socket.accept_tls(*context, client_.input.bytes())) co_return false;
     client_.input.consume(client_.input.size());
     for (;;) {

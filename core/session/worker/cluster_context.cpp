@@ -11,29 +11,29 @@
 
 namespace pgtorii::core {
 
-cluster_context::cluster_context(session_home& home, link_pool& shared_links,
+cluster_context::cluster_context(worker_context& worker, link_pool& shared_links,
                                  cluster_services shared, ha::cluster_view_ptr first_view)
-    : link_home(home.loop, shared_links, home.services.calculations, home.settings, home.tls,
-                std::move(first_view)),
+    : link_home(worker.loop, shared_links, worker.services.calculations, worker.settings,
+                worker.tls, std::move(first_view)),
       cluster_services(std::move(shared)),
       rules(std::make_shared<const routing::rules>(routing::make_rules(*settings))),
       expected_settings_cache(static_cast<std::size_t>(settings->fact_cache_size) / 8),
-      home_(home),
+      worker_(worker),
       catalog_(std::make_unique<catalog_service>(
           *this, generations,
           catalog_observers{counters, [this] { require_replay(); },
                             [this](std::string_view database) { invalidate_results(database); }},
-          [this](std::uint64_t id) { home_.wake(id, event_catalog); })),
+          [this](std::uint64_t id) { worker_.wake(id, event_catalog); })),
       unfinished_(std::make_unique<unfinished_writes>(*this, causal, *catalog_))
 {
-    home.clusters.push_back(this);
+    worker.clusters.push_back(this);
 }
 
 cluster_context::~cluster_context() = default;
 
 notification_hub& cluster_context::host_notifications()
 {
-    hosted_hub_ = std::make_unique<notification_hub>(*this, home_.services.calculations);
+    hosted_hub_ = std::make_unique<notification_hub>(*this, worker_.services.calculations);
     return *hosted_hub_;
 }
 
@@ -87,14 +87,14 @@ void cluster_context::publish(ha::cluster_view_ptr new_view, int spared_node)
         roles = {};
     }
     view = std::move(new_view);
-    idle.drop_if([this, spared_node](const server_link& link) {
-        const auto node = static_cast<std::size_t>(link.node());
-        return !view->is_current(link.node(), link.node_generation) ||
-               (view->nodes[node].is_closed && link.node() != spared_node);
+    idle.drop_if([this, spared_node](const server_connection& server) {
+        const auto node = static_cast<std::size_t>(server.node());
+        return !view->is_current(server.node(), server.node_generation) ||
+               (view->nodes[node].is_closed && server.node() != spared_node);
     });
     if (view->primary >= 0) idle.release_misplaced(view->primary);
     catalog_->on_view_changed();
-    home_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
+    worker_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
     on_causal_sample();  // a session that waits for a lost standby chooses another one
 }
 
@@ -102,7 +102,7 @@ void cluster_context::publish(paused_databases now_paused)
 {
     paused = std::move(now_paused);
     if (paused) idle.release_all();
-    home_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
+    worker_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
 }
 
 bool cluster_context::has_replayed(int node, std::uint64_t ticket) const
@@ -124,38 +124,40 @@ void cluster_context::add_causal_waiter(std::uint64_t session)
 
 void cluster_context::on_causal_sample()
 {
-    for (const auto id : std::exchange(causal_waiters_, {})) home_.wake(id, event_causal);
+    for (const auto id : std::exchange(causal_waiters_, {})) worker_.wake(id, event_causal);
 }
 
 void cluster_context::lock_out(const std::vector<lockout_order>& orders)
 {
-    home_.for_each_session_in(*this, [&](hosted_session& each) {
+    worker_.for_each_session_in(*this, [&](hosted_session& each) {
         for (const auto& order : orders) each.lock_out(order);
     });
 }
 
 void cluster_context::end_sessions_of(std::string_view database)
 {
-    home_.for_each_session_in(*this, [database](hosted_session& each) {
+    worker_.for_each_session_in(*this, [database](hosted_session& each) {
         if (each.uses_database(database)) each.wake(event_end);
     });
 }
 
 void cluster_context::signal_session(std::uint32_t pid, session_signal signal)
 {
-    home_.for_each_session_in(*this, [=](hosted_session& each) { each.signal(pid, signal); });
+    worker_.for_each_session_in(*this, [=](hosted_session& each) { each.signal(pid, signal); });
 }
 
 void cluster_context::evict_idle_sessions(int node, node_wait awaited)
 {
-    home_.for_each_session_in(*this,
-                              [=](hosted_session& each) { each.evict_if_idle(node, awaited); });
+    worker_.for_each_session_in(*this,
+                                [=](hosted_session& each) { each.evict_if_idle(node, awaited); });
 }
 
-void unfinished_writes::keep(std::unique_ptr<pending_writes> writes, const server_link& link)
+void unfinished_writes::keep(std::unique_ptr<pending_writes> writes,
+                             const server_connection& server)
 {
     causal_.begin_ddl();
-    entries_.push_back({std::move(writes), link.home(), link.node(), link.backend_pid});
+    entries_.push_back(
+        {std::move(writes), server.owning_pool(), server.node(), server.backend_pid});
     count_ = entries_.size();
 }
 
@@ -164,7 +166,7 @@ void unfinished_writes::poll()
     for (auto each = entries_.begin(); each != entries_.end();) {
         const auto which = each++;
         if (which->is_check_running) continue;
-        const int primary = home_.view->primary;
+        const int primary = worker_.view->primary;
         if (primary >= 0 && primary != which->node) {
             end(which);
             continue;

@@ -5,7 +5,7 @@
 #include "core/commit/primary_runs.hpp"
 #include "core/links/link_home.hpp"
 #include "core/links/role_monitor.hpp"
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/session/worker/worker_context.hpp"
 #include "core/settings/accepted_roles.hpp"
@@ -79,8 +79,8 @@ struct cluster_services {
 /// services are copied to save sessions an indirection.
 class cluster_context : public link_home, public cluster_services {
 public:
-    /// Adds itself to `home`. Must be destroyed after the sessions of `home`.
-    cluster_context(session_home& home, link_pool& shared_links, cluster_services shared,
+    /// Adds itself to `worker`. Must be destroyed after the sessions of `worker`.
+    cluster_context(worker_context& worker, link_pool& shared_links, cluster_services shared,
                     ha::cluster_view_ptr first_view);
     ~cluster_context();
 
@@ -137,7 +137,7 @@ public:
 private:
     void note_balance_change();
 
-    session_home& home_;
+    worker_context& worker_;
     std::uint16_t balance_epoch_ = 0;
     clock::time_point balance_changed_at_{};
     std::vector<std::uint64_t> causal_waiters_;  // sessions that have ended are ignored
@@ -156,15 +156,15 @@ class catalog_service;
 /// then treat every write as a write to all tables.
 class unfinished_writes {
 public:
-    unfinished_writes(const link_home& home, ha::causal_board& causal, catalog_service& catalog)
-        : home_(home),
+    unfinished_writes(const link_home& worker, ha::causal_board& causal, catalog_service& catalog)
+        : worker_(worker),
           causal_(causal),
           catalog_(catalog)
     {
     }
 
     /// `writes` is null if no cached result depends on the writes.
-    void keep(std::unique_ptr<pending_writes> writes, const server_link& link);
+    void keep(std::unique_ptr<pending_writes> writes, const server_connection& server);
     /// Asks the servers whether those processes still run. Call it each second while count() > 0.
     void poll();
     std::size_t count() const { return count_.load(std::memory_order_relaxed); }
@@ -182,7 +182,7 @@ private:
 
     void end(place which);
 
-    const link_home& home_;
+    const link_home& worker_;
     ha::causal_board& causal_;
     catalog_service& catalog_;
     std::list<entry> entries_;

@@ -13,10 +13,10 @@ namespace pgtorii::core {
 
 namespace {
 
-std::vector<session_facts> facts_of_sessions(const session_home& home)
+std::vector<session_facts> facts_of_sessions(const worker_context& worker)
 {
     std::vector<session_facts> found;
-    home.for_each_session(
+    worker.for_each_session(
         [&found](const hosted_session& each) { found.push_back(each.describe()); });
     return found;
 }
@@ -48,13 +48,13 @@ std::vector<session_facts> census_taking::collect()
     return all;
 }
 
-std::shared_ptr<census_taking> start_census(const gate_services& services,
+std::shared_ptr<census_taking> start_census(const process_services& services,
                                             const std::function<void()>& on_complete,
                                             census_scope scope)
 {
     auto taking = std::make_shared<census_taking>(services.worker_count);
     for (int worker = 0; worker < services.worker_count; ++worker) {
-        services.run_on(worker, [taking, on_complete, scope](session_home& there) {
+        services.run_on(worker, [taking, on_complete, scope](worker_context& there) {
             if (scope == census_scope::queries) {
                 if (taking->hand_in(there.loop.index(), {}, there.queries.report())) on_complete();
                 return;
@@ -67,18 +67,18 @@ std::shared_ptr<census_taking> start_census(const gate_services& services,
     return taking;
 }
 
-inquiry_ptr ask_session(const gate_services& services, session_key asker, session_key target,
+inquiry_ptr ask_session(const process_services& services, session_key asker, session_key target,
                         std::optional<session_signal> signal)
 {
     auto inquiry = std::make_shared<session_inquiry>();
-    services.run_on(target.worker, [=](session_home& there) {
+    services.run_on(target.worker, [=](worker_context& there) {
         auto* const session = there.find(target.session);
         auto found = session ? session->as_process() : std::nullopt;
         if (found && signal) {
             session->signal(found->id, *signal);
             found = session->as_process();
         }
-        there.services.run_on(asker.worker, [inquiry, asker, found](session_home& back) {
+        there.services.run_on(asker.worker, [inquiry, asker, found](worker_context& back) {
             *inquiry = {.is_answered = true, .session = found};
             back.wake(asker.session, event_session_list);
         });
@@ -86,11 +86,11 @@ inquiry_ptr ask_session(const gate_services& services, session_key asker, sessio
     return inquiry;
 }
 
-void reset_query_statistics(const gate_services& services)
+void reset_query_statistics(const process_services& services)
 {
     services.figures.restart_server_time();
     for (int worker = 0; worker < services.worker_count; ++worker)
-        services.run_on(worker, [](session_home& there) { there.queries.reset(); });
+        services.run_on(worker, [](worker_context& there) { there.queries.reset(); });
 }
 
 }  // namespace pgtorii::core

@@ -12,7 +12,7 @@
 
 namespace pgtorii::core {
 
-struct gate_services;
+struct process_services;
 
 /// A worker that does not answer in this time is stuck.
 inline constexpr std::chrono::seconds census_wait_limit{10};
@@ -40,7 +40,7 @@ private:
 };
 
 /// Asks all workers. The one that answers last runs `on_complete`. Any thread.
-std::shared_ptr<census_taking> start_census(const gate_services& services,
+std::shared_ptr<census_taking> start_census(const process_services& services,
                                             const std::function<void()>& on_complete,
                                             census_scope scope);
 
@@ -53,10 +53,10 @@ using inquiry_ptr = std::shared_ptr<const session_inquiry>;
 
 /// Asks the worker of a session to describe it, after a signal if one is given. The answer wakes
 /// the asking session with event_session_list.
-inquiry_ptr ask_session(const gate_services& services, session_key asker, session_key target,
+inquiry_ptr ask_session(const process_services& services, session_key asker, session_key target,
                         std::optional<session_signal> signal = {});
 
 /// Resets the query statistics of all workers, before any later census. Any thread.
-void reset_query_statistics(const gate_services& services);
+void reset_query_statistics(const process_services& services);
 
 }  // namespace pgtorii::core

@@ -6,9 +6,9 @@
 
 namespace pgtorii::core {
 
-session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
-                           settings_ptr first_settings, login_rules_ptr first_login,
-                           runtime::tls_contexts first_tls)
+worker_context::worker_context(runtime::worker& worker_loop, process_services& shared,
+                               settings_ptr first_settings, login_rules_ptr first_login,
+                               runtime::tls_contexts first_tls)
     : loop(worker_loop),
       settings(std::move(first_settings)),
       tls(std::move(first_tls)),
@@ -26,7 +26,7 @@ session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
     apply_settings();
 }
 
-void session_home::apply_settings()
+void worker_context::apply_settings()
 {
     limits_ = client_limits_of(*settings, services.descriptor_count_max);
     facts.set_long_bytes(static_cast<std::size_t>(settings->analyze_bytes_max));
@@ -36,7 +36,7 @@ void session_home::apply_settings()
     proxy_networks_ = config::network_list{settings->proxy_protocol_networks};
 }
 
-std::unique_ptr<session_work> session_home::take_work()
+std::unique_ptr<session_work> worker_context::take_work()
 {
     if (spare_work_.empty()) return std::make_unique<session_work>();
     auto spare = std::move(spare_work_.back());
@@ -44,7 +44,7 @@ std::unique_ptr<session_work> session_home::take_work()
     return spare;
 }
 
-void session_home::return_work(std::unique_ptr<session_work> done)
+void worker_context::return_work(std::unique_ptr<session_work> done)
 {
     done->stop_resting();
     if (spare_work_.size() == spare_work_count_max) return;
@@ -52,7 +52,7 @@ void session_home::return_work(std::unique_ptr<session_work> done)
     spare_work_.push_back(std::move(done));
 }
 
-void session_home::adopt(runtime::descriptor socket, std::string peer_host, int peer_port)
+void worker_context::adopt(runtime::descriptor socket, std::string peer_host, int peer_port)
 {
     const auto id = next_id_++;
     auto made =
@@ -62,7 +62,7 @@ void session_home::adopt(runtime::descriptor socket, std::string peer_host, int 
     session.start();
 }
 
-void session_home::evict_login(std::uint64_t session)
+void worker_context::evict_login(std::uint64_t session)
 {
     constexpr std::chrono::seconds log_pause{1};  // a flood must not fill the log
     const bool is_told = loop.now() >= told_of_room_at_ + log_pause;
@@ -72,14 +72,14 @@ void session_home::evict_login(std::uint64_t session)
     if (auto* const found = find(session)) found->make_room(is_told);
 }
 
-bool session_home::make_room(clock::duration age)
+bool worker_context::make_room(clock::duration age)
 {
     if (logins_.empty() || logins_.begin()->second > loop.now() - age) return false;
     evict_login(logins_.begin()->first);
     return true;
 }
 
-void session_home::retire(std::uint64_t session)
+void worker_context::retire(std::uint64_t session)
 {
     end_login(session);  // an exception may have cut it short
     loop.defer([this, session] {
@@ -88,18 +88,18 @@ void session_home::retire(std::uint64_t session)
     });
 }
 
-hosted_session* session_home::find(std::uint64_t session)
+hosted_session* worker_context::find(std::uint64_t session)
 {
     const auto found = sessions_.find(session);
     return found == sessions_.end() ? nullptr : found->second.get();
 }
 
-void session_home::wake(std::uint64_t session, std::uint32_t event)
+void worker_context::wake(std::uint64_t session, std::uint32_t event)
 {
     if (auto* const found = find(session)) found->wake(event);
 }
 
-void session_home::publish(settings_ptr new_settings, login_rules_ptr new_login)
+void worker_context::publish(settings_ptr new_settings, login_rules_ptr new_login)
 {
     login = std::move(new_login);
     const bool wakes_idle = has_other_idle_limits(*settings, *new_settings);
@@ -109,12 +109,12 @@ void session_home::publish(settings_ptr new_settings, login_rules_ptr new_login)
     for (auto& [id, session] : sessions_) session->wake(event_limits);
 }
 
-void session_home::end_sessions()
+void worker_context::end_sessions()
 {
     for (auto& [id, session] : sessions_) session->wake(event_end | event_stop);
 }
 
-void session_home::finish_sessions()
+void worker_context::finish_sessions()
 {
     for (auto& [id, session] : sessions_) session->wake(event_finish);
 }

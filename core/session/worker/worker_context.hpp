@@ -76,19 +76,19 @@ public:
 
 /// Makes the session of a client that has just connected. `peer`: for the log, "127.0.0.1" and the
 /// port, or "[local]".
-using session_maker = std::unique_ptr<hosted_session> (*)(class session_home& home,
+using session_maker = std::unique_ptr<hosted_session> (*)(class worker_context& worker,
                                                           std::uint64_t id,
                                                           runtime::descriptor socket,
                                                           std::string peer_host, int peer_port);
 
 /// What exists once in the process and is used by sessions of all workers. Outlives them.
-struct gate_services {
+struct process_services {
     session_maker make_session;
     cancel_registry& cancels;
     session_stats& figures;
     const local_commands& commands;
-    /// Runs a function on the home of that worker. Any thread.
-    std::function<void(int worker, std::function<void(class session_home&)>)> run_on;
+    /// Runs a function on that worker. Any thread.
+    std::function<void(int worker, std::function<void(class worker_context&)>)> run_on;
     /// For derivations of keys, which take milliseconds.
     runtime::side_threads& calculations;
     /// For PAM and LDAP, which may take seconds.
@@ -114,17 +114,18 @@ struct gate_services {
 
 /// The sessions of one worker, and what they share whichever cluster they use. See cluster_context
 /// for the rest.
-class session_home {
+class worker_context {
 public:
-    session_home(runtime::worker& worker_loop, gate_services& shared, settings_ptr first_settings,
-                 login_rules_ptr first_login, runtime::tls_contexts first_tls);
-    session_home(const session_home&) = delete;
-    session_home& operator=(const session_home&) = delete;
+    worker_context(runtime::worker& worker_loop, process_services& shared,
+                   settings_ptr first_settings, login_rules_ptr first_login,
+                   runtime::tls_contexts first_tls);
+    worker_context(const worker_context&) = delete;
+    worker_context& operator=(const worker_context&) = delete;
 
     runtime::worker& loop;
     settings_ptr settings;
     runtime::tls_contexts tls;  ///< For new clients.
-    gate_services& services;
+    process_services& services;
     worker_stats& figures;
     login_rules_ptr login;
     routing::fact_cache facts;
@@ -132,14 +133,13 @@ public:
     query_table queries;            ///< Must outlive the sessions and their requests.
     bool times_statements = false;  ///< The configured statistics or log need that.
     core::statement_ids statement_ids;
-    const routing::query_facts_ptr
-        unreadable_facts;  ///< Of a text that is too long to be looked at.
+    const routing::query_facts_ptr unreadable_facts;  ///< For a text that is too long.
     std::minstd_rand random;
-    /// Room for a request of a session, as new.
+    /// Lends a session the state for its requests.
     std::unique_ptr<session_work> take_work();
-    /// The session goes idle. Most of those that do soon have more to do, and find it where it was.
-    /// Of more than that it is taken away for others, so that there is as much of it as requests
-    /// are under way.
+    /// Leaves that state with an idle session, which usually needs it again soon, and reclaims that
+    /// of
+    /// the session that went idle longest ago.
     void rest(std::unique_ptr<session_work>& work)
     {
         auto& place = resting_[next_place_++ % resting_.size()];
@@ -207,8 +207,7 @@ private:
     void return_work(std::unique_ptr<session_work> done);
 
     std::vector<std::unique_ptr<session_work>> spare_work_;  // the one used last at the end
-    std::array<std::unique_ptr<session_work>*, spare_work_count_max>
-        resting_{};  // of idle sessions
+    std::array<std::unique_ptr<session_work>*, spare_work_count_max> resting_{};
     std::size_t next_place_ = 0;
     std::unordered_map<std::uint64_t, std::unique_ptr<hosted_session>> sessions_;
     std::uint64_t next_id_ = 1;

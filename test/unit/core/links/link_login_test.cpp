@@ -20,7 +20,7 @@ using step = link_login::step;
 
 struct fixture {
     core::link_pool pool{{.count_max = 4, .count_max_per_pool = 4}};
-    std::unique_ptr<core::server_link> link = pool.make(pool.find("key", "u", "d"), 0);
+    std::unique_ptr<core::server_connection> link = pool.make(pool.find("key", "u", "d"), 0);
     protocol::message_buffer says;
 
     /// What the owner is told, when the server's bytes come in pieces of this size.

@@ -19,7 +19,7 @@ using pgtorii::runtime::descriptor;
 
 /// A link whose socket is one end of a pair; the test holds the other.
 struct connected {
-    std::unique_ptr<server_link> link;
+    std::unique_ptr<server_connection> link;
     descriptor peer;
 };
 
@@ -557,7 +557,7 @@ TEST_CASE("Idle connections count against each limit, and only two more can be m
     link_pool pool{limits};
     for (int i = 0; i < 9; ++i) pool.put(pool.make(pool.find("a", "u", "d"), 0), {});
     CHECK(pool.parked_count() == 3);
-    link_list used;
+    connection_list used;
     for (int i = 0; i < 9; ++i) {
         if (auto made = pool.make(pool.find(second_key, "u", "d"), 0))
             used.push_back(std::move(made));
@@ -663,7 +663,7 @@ TEST_CASE("Links expire one after the other, and a pool keeps its minimum")
     const auto of = pool.find("key", "u", "d");
     const auto start = clock::now();
     std::vector<descriptor> peers;
-    link_list made;
+    connection_list made;
     for (unsigned pid = 0; pid < 10; ++pid) {
         auto each = on.make(pool, of, 0);
         each.link->backend_pid = 1000 + 10 * pid;

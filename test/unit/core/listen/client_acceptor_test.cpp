@@ -66,7 +66,7 @@ char tls_reply(const runtime::descriptor& client)
     return answer_within(client, std::chrono::seconds{10});
 }
 
-void run_on(session_home& home, const std::function<void()>& work)
+void run_on(worker_context& home, const std::function<void()>& work)
 {
     std::promise<void> done;
     home.loop.post([&] {
@@ -76,8 +76,8 @@ void run_on(session_home& home, const std::function<void()>& work)
     done.get_future().wait();
 }
 
-std::unique_ptr<client_acceptor> open_acceptor(session_home& home,
-                                               const std::vector<session_home*>& all,
+std::unique_ptr<client_acceptor> open_acceptor(worker_context& home,
+                                               const std::vector<worker_context*>& all,
                                                const std::vector<listening_socket>& sockets)
 {
     std::unique_ptr<client_acceptor> acceptor;
@@ -117,19 +117,19 @@ TEST_CASE("Whichever worker accepts a client, the one with the fewest sessions s
     const auto sockets = open_sockets();
     session_fixture first;
     session_fixture second;
-    const std::vector<session_home*> homes{&first.home(), &second.home()};
+    const std::vector<worker_context*> homes{&first.worker(), &second.worker()};
     // There is only one acceptor, so its worker must pass half of the clients to the other worker.
-    auto acceptor = open_acceptor(first.home(), homes, sockets);
+    auto acceptor = open_acceptor(first.worker(), homes, sockets);
     std::vector<runtime::descriptor> clients;
     for (std::size_t i = 0; i < 2 * count; ++i) {
         clients.push_back(connect_to(sockets.front()));
         CHECK(tls_reply(clients.back()) == 'N');
     }
-    CHECK(first.home().session_count == count);
-    CHECK(second.home().session_count == count);
+    CHECK(first.worker().session_count == count);
+    CHECK(second.worker().session_count == count);
 
     clients.clear();
-    run_on(first.home(), [&] { acceptor.reset(); });
+    run_on(first.worker(), [&] { acceptor.reset(); });
     CHECK(first.has_ended());
     CHECK(second.has_ended());
 }
@@ -138,22 +138,22 @@ TEST_CASE("A client that exceeds the file descriptor limit gets an error")
 {
     const auto sockets = open_sockets();
     session_fixture fixture;
-    const std::vector<session_home*> homes{&fixture.home()};
-    auto acceptor = open_acceptor(fixture.home(), homes, sockets);
+    const std::vector<worker_context*> homes{&fixture.worker()};
+    auto acceptor = open_acceptor(fixture.worker(), homes, sockets);
     constexpr std::size_t many = 1'000;  // the fixture's limit on file descriptors
-    fixture.home().session_count += many;
+    fixture.worker().session_count += many;
     CHECK(tls_reply(connect_to(sockets.front())) == 'E');
-    fixture.home().session_count -= many;
+    fixture.worker().session_count -= many;
     CHECK(tls_reply(connect_to(sockets.front())) == 'N');
-    run_on(fixture.home(), [&] { acceptor.reset(); });
+    run_on(fixture.worker(), [&] { acceptor.reset(); });
 }
 
 TEST_CASE("A client that connects during a shortage of file descriptors is served afterward")
 {
     const auto sockets = open_sockets();
     session_fixture fixture;
-    const std::vector<session_home*> homes{&fixture.home()};
-    auto acceptor = open_acceptor(fixture.home(), homes, sockets);
+    const std::vector<worker_context*> homes{&fixture.worker()};
+    auto acceptor = open_acceptor(fixture.worker(), homes, sockets);
     const auto client = connect_to(sockets.front());
     rlimit usual{};
     REQUIRE(::getrlimit(RLIMIT_NOFILE, &usual) == 0);
@@ -169,5 +169,5 @@ TEST_CASE("A client that connects during a shortage of file descriptors is serve
     REQUIRE(::setrlimit(RLIMIT_NOFILE, &usual) == 0);
     CHECK(early == '\0');
     CHECK(answer_within(client, std::chrono::seconds{10}) == 'N');
-    run_on(fixture.home(), [&] { acceptor.reset(); });
+    run_on(fixture.worker(), [&] { acceptor.reset(); });
 }

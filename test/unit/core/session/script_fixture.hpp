@@ -64,7 +64,7 @@ public:
         if (!is_connected_) judge_.end(what == fault::lost_client);
         client_.hang_up();
         is_connected_ = false;
-        run_until([this] { return home_.session_count == 0 && !has_open_transaction(); });
+        run_until([this] { return worker_.session_count == 0 && !has_open_transaction(); });
         return was_injected;
     }
 
@@ -94,9 +94,9 @@ private:
         judge_ = {};
         prepared_.clear();
         transcript_ += "\n";
-        ++home_.session_count;
+        ++worker_.session_count;
         ++session_id_;
-        home_.adopt(client_.connect(), "[local]", 0);
+        worker_.adopt(client_.connect(), "[local]", 0);
         const auto packet = protocol::startup_packet("u", "d", {});
         client_.send(protocol::message_buffer{}.raw(std::as_bytes(std::span{packet})));
         await_setup();
@@ -208,7 +208,7 @@ private:
             break;
         case fault::cancel:
             loop_.poll_at(clock::now());  // or the request could be taken for a later one
-            home_.wake(session_id_, event_cancel);
+            worker_.wake(session_id_, event_cancel);
             break;
         }
     }

@@ -125,9 +125,9 @@ protected:
         : settings_(std::make_shared<const config::settings>(std::move(values))),
           view_(view_of(node_count)),
           links_({.count_max = pool_size, .count_max_per_pool = pool_size}),
-          home_(loop_, services_, settings_, std::make_shared<const login_rules>(), {})
+          worker_(loop_, services_, settings_, std::make_shared<const login_rules>(), {})
     {
-        cluster_.emplace(home_, links_, shared_, view_);
+        cluster_.emplace(worker_, links_, shared_, view_);
         const auto packet = protocol::startup_packet("u", "d", {});
         pool_ = links_.find(packet, "u", "d");
         links_.set_welcome(*pool_, std::make_shared<const welcome>(welcome{{}, clock::now()}));
@@ -141,7 +141,7 @@ protected:
         auto made = links_.make(pool_, node);
         REQUIRE_FALSE(made->transport.open(source_, server.connect(), events_, 1, 2));
         made->residue.remove(residue::unfinished_login);
-        made->isolation = link_isolation::read_committed;
+        made->isolation = connection_isolation::read_committed;
         links_.put(std::move(made), clock::now());
     }
 
@@ -194,14 +194,14 @@ protected:
     primary_runs runs_;
     user_directory users_{control_, settings_, [](const credential&, std::string_view) {}};
     runtime::side_threads side_threads_{1, 1};
-    gate_services services_{
+    process_services services_{
         .make_session = make_client_session,
         .cancels = cancels_,
         .figures = figures_,
         .commands = commands_,
         .run_on =
-            [this](int, std::function<void(session_home&)> work) {
-                loop_.post([this, work = std::move(work)] { work(home_); });
+            [this](int, std::function<void(worker_context&)> work) {
+                loop_.post([this, work = std::move(work)] { work(worker_); });
             },
         .calculations = side_threads_,
         .look_ups = side_threads_,
@@ -227,7 +227,7 @@ protected:
                              .recall_idle = [] {},
                              .leave_database = [](const std::string&) {}};
     std::optional<cluster_context> cluster_;  // outlives the sessions of home_
-    session_home home_;
+    worker_context worker_;
     std::shared_ptr<core::pool> pool_;
     // Watches the server connection until the session takes it.
     runtime::worker source_{0};
@@ -257,17 +257,17 @@ public:
     void log_in()
     {
         auto socket = std::make_shared<runtime::descriptor>(client.connect());
-        ++home_.session_count;
-        loop_.post([this, socket] { home_.adopt(std::move(*socket), "[local]", 0); });
+        ++worker_.session_count;
+        loop_.post([this, socket] { worker_.adopt(std::move(*socket), "[local]", 0); });
         protocol::message_buffer hello;
         const auto packet = protocol::startup_packet("u", "d", {});
         hello.raw(std::as_bytes(std::span{packet}));
         client.send(hello);
         REQUIRE(client.types_of_answer() == "RKZ");
     }
-    session_home& home() { return home_; }
+    worker_context& worker() { return worker_; }
     /// Returns whether all sessions have ended and released their resources.
-    bool is_over() const { return home_.session_count == 0; }
+    bool is_over() const { return worker_.session_count == 0; }
     /// Waits up to ten seconds for all sessions to end.
     bool has_ended() const
     {

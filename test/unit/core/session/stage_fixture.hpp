@@ -136,25 +136,25 @@ public:
         REQUIRE_FALSE(must_wait(session, chosen));
         return chosen;
     }
-    server_link& check_out(const messages& sent)
+    server_connection& check_out(const messages& sent)
     {
         route(sent);
-        auto* const link = run(core::check_out(session, request, chosen));
-        REQUIRE(link);
-        return *link;
+        auto* const server = run(core::check_out(session, request, chosen));
+        REQUIRE(server);
+        return *server;
     }
-    server_link& send(const messages& sent)
+    server_connection& send(const messages& sent)
     {
-        auto& link = check_out(sent);
-        send_request(session, link, request);
-        return link;
+        auto& server = check_out(sent);
+        send_request(session, server, request);
+        return server;
     }
     void relay(const messages& sent) { relay_from(send(sent)); }
 
     /// Starts relaying the replies on this server connection. Each react() continues that.
-    void relay_from(server_link& link)
+    void relay_from(server_connection& server)
     {
-        relayed = {&link};
+        relayed = {&server};
         relay_ = start(relay_to_end());
     }
     /// Finishes a request after the relay of the server's replies has stopped.
@@ -163,7 +163,7 @@ public:
         result_of(relay_);
         if (must_wait_to_close(session.work(), relayed))
             co_return co_await wait_and_close_request(session, relayed);
-        co_return close_request(session, relayed.link);
+        co_return close_request(session, relayed.server);
     }
     /// Serves a whole Query on the primary, as preparation for a test.
     void serve(std::string_view sql, const messages& answer)
@@ -179,7 +179,7 @@ public:
     peer client;
     peer primary;
     peer standby;
-    session_state session{home_, 1, client.connect(), "[local]", 0};
+    session_state session{worker_, 1, client.connect(), "[local]", 0};
     request_framing request;
     request_route chosen;
     relay_state relayed{};

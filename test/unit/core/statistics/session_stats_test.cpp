@@ -35,8 +35,8 @@ TEST_CASE(
         answered.finish(began + 2ms);
     }
     CHECK(all_worker_stats.busy_count(1) == 0);
-    CHECK(all_worker_stats.units(1, routing::target::balanced).total() == 1);
-    CHECK(all_worker_stats.units(1, routing::target::primary).total() == 0);
+    CHECK(all_worker_stats.request_times(1, routing::target::balanced).total() == 1);
+    CHECK(all_worker_stats.request_times(1, routing::target::primary).total() == 0);
     CHECK(all_worker_stats.reason_count(routing::reason::read_balanced) == 2);
 }
 

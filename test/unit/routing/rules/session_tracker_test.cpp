@@ -189,7 +189,7 @@ TEST_CASE("A write marks the transaction to its end")
     CHECK(session.traits().transaction_written);
     CHECK(session.traits().session_written);
     CHECK(session.traits().session_transaction_written);
-    CHECK(session.tracker.unit_writes());
+    CHECK(session.tracker.request_writes());
     SECTION("a second BEGIN and ROLLBACK TO forget nothing")
     {
         session.query("BEGIN", 'T');
@@ -299,11 +299,11 @@ TEST_CASE("DDL is remembered to the end of the transaction")
 {
     talk session;
     session.query("CREATE TABLE x (a int)", 'I');
-    CHECK(session.tracker.unit_changes_schema());
+    CHECK(session.tracker.request_changes_schema());
     CHECK_FALSE(session.traits().transaction_has_ddl);
     session.query("BEGIN", 'T').query("CREATE TABLE x (a int)", 'T').query("SELECT 1", 'T');
     CHECK(session.traits().transaction_has_ddl);
-    CHECK_FALSE(session.tracker.unit_changes_schema());
+    CHECK_FALSE(session.tracker.request_changes_schema());
     CHECK(session.query("ROLLBACK TO a", 'T').traits().transaction_has_ddl);
     CHECK_FALSE(session.query("COMMIT AND CHAIN", 'T').traits().transaction_has_ddl);
     CHECK_FALSE(
@@ -337,14 +337,14 @@ TEST_CASE("State of one server pins until DISCARD ALL")
         const auto parsed = analyze("SELECT set_config('a', 'b', false)", {});
         session.context.prepared = harmless.get();
         CHECK_FALSE(session.query("EXECUTE p", 'I').traits().session_pinned);
-        CHECK_FALSE(session.tracker.unit_writes());
-        CHECK(session.tracker.unit_is_read());
+        CHECK_FALSE(session.tracker.request_writes());
+        CHECK(session.tracker.request_is_read());
         session.context.prepared = parsed.get();
         CHECK(session.query("EXECUTE p", 'I').traits().session_pinned);
-        CHECK(session.tracker.unit_writes());
+        CHECK(session.tracker.request_writes());
         talk other;
         CHECK(other.query("EXECUTE p", 'I').traits().session_pinned);
-        CHECK_FALSE(other.tracker.unit_is_read());
+        CHECK_FALSE(other.tracker.request_is_read());
     }
 }
 
@@ -549,8 +549,8 @@ TEST_CASE("Behind what was sent a transaction is open, or something may be commi
         talk session;
         if (is_inside) session.query("BEGIN", 'T').query("INSERT INTO t VALUES (0)", 'T');
         for (const char* const sql : texts) session.send(sql);
-        return std::string{session.tracker.unit_is_open() ? "open" : "ended"} +
-               (session.tracker.unit_may_commit() ? ", committed" : "");
+        return std::string{session.tracker.request_is_open() ? "open" : "ended"} +
+               (session.tracker.request_may_commit() ? ", committed" : "");
     };
     const char* const insert = "INSERT INTO t VALUES (1)";
     CHECK(behind({}, false) == "ended");
@@ -588,8 +588,8 @@ TEST_CASE("A plain read leaves what the full record of it would")
             full.query(before, status).query(sql, status);
             plain.query(before, status);
             plain.tracker.sent_plain_read();
-            CHECK(plain.tracker.unit_writes() == full.tracker.unit_writes());
-            CHECK(plain.tracker.unit_is_read() == full.tracker.unit_is_read());
+            CHECK(plain.tracker.request_writes() == full.tracker.request_writes());
+            CHECK(plain.tracker.request_is_read() == full.tracker.request_is_read());
             plain.tracker.ready(status);
             const auto one = full.traits();
             const auto other = plain.traits();
@@ -599,8 +599,8 @@ TEST_CASE("A plain read leaves what the full record of it would")
             CHECK(one.session_written == other.session_written);
             CHECK(one.session_pinned == other.session_pinned);
             CHECK(one.written->is_empty() == other.written->is_empty());
-            CHECK(full.tracker.unit_is_single() == plain.tracker.unit_is_single());
-            CHECK(full.tracker.unit_changes_schema() == plain.tracker.unit_changes_schema());
+            CHECK(full.tracker.request_is_single() == plain.tracker.request_is_single());
+            CHECK(full.tracker.request_changes_schema() == plain.tracker.request_changes_schema());
         }
     }
     for (const char* sql :

@@ -102,7 +102,7 @@ TEST_CASE("The first query decides where a REPEATABLE READ transaction runs")
     REQUIRE(tracker.has_standby_snapshot());
     const auto chain = analyze("COMMIT AND CHAIN", {});
     tracker.sent(*chain, given);
-    CHECK((tracker.has_standby_snapshot() && tracker.unit_ends_transaction()));
+    CHECK((tracker.has_standby_snapshot() && tracker.request_ends_transaction()));
     tracker.completed(chain->first(), "COMMIT");
     CHECK_FALSE(tracker.has_standby_snapshot());
 }

@@ -13,17 +13,17 @@ TEST_CASE_METHOD(stage_fixture,
 {
     route(query(a_read));
     CHECK_FALSE(check_out_at_once(session, request, chosen));
-    auto* const link = run(core::check_out(session, request, chosen));
-    REQUIRE(link);
-    CHECK(link->node() == standby_node);
+    auto* const server = run(core::check_out(session, request, chosen));
+    REQUIRE(server);
+    CHECK(server->node() == standby_node);
     CHECK(session.checkout.has_primary_slot());
-    CHECK(check_out_at_once(session, request, chosen) == link);
+    CHECK(check_out_at_once(session, request, chosen) == server);
 }
 
 TEST_CASE_METHOD(stage_fixture, "A request that was canceled in the queue gets no connection")
 {
-    const auto& link = check_out(query(a_read));
-    CHECK(check_out_after_queue(session, request, chosen) == &link);
+    const auto& server = check_out(query(a_read));
+    CHECK(check_out_after_queue(session, request, chosen) == &server);
     session.client.wants_cancel = true;
     CHECK_FALSE(check_out_after_queue(session, request, chosen));
 }
@@ -69,10 +69,10 @@ TEST_CASE_METHOD(stage_fixture,
     auto checkout = start(core::check_out(session, request, chosen));
     CHECK_THAT(standby.received(), Catch::StartsWith("Q(BEGIN"));
     send_from(standby, completion_reply("BEGIN", 'T'));
-    const auto* const link = result_of(checkout);
-    REQUIRE(link);
-    CHECK(link->node() == standby_node);
-    CHECK(link->residue.has(residue::read_transaction));
+    const auto* const server = result_of(checkout);
+    REQUIRE(server);
+    CHECK(server->node() == standby_node);
+    CHECK(server->residue.has(residue::read_transaction));
     CHECK(client.received().empty());
 }
 
@@ -93,9 +93,11 @@ TEST_CASE_METHOD(stage_fixture,
                  "The COMMIT of a transaction that was lost with its server gets 40001")
 {
     begin_transaction();
-    session.work().reads.forbid_replay();
+    serve(a_write, completion_reply("DELETE 1", 'T'));
+    REQUIRE(session.writes.may_exist());
     disconnect(primary);
     REQUIRE(handle_idle_events(session));
+    CHECK_FALSE(session.writes.may_exist());
     read(query("COMMIT"));
     REQUIRE(must_hold(session.transaction, session.checkout));
     CHECK(run(hold_request(session, request)) == request_outcome::refused);

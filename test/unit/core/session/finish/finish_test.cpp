@@ -30,8 +30,8 @@ TEST_CASE_METHOD(stage_fixture, "A request counts as a query only if it was answ
     request_result result;
     result.take(outcome);
     if (outcome == answered || outcome == connection_lost)
-        result.stopwatch.emplace(session.home().figures, primary_node, chosen.choice,
-                                 session.home().loop.now());
+        result.stopwatch.emplace(session.worker().figures, primary_node, chosen.choice,
+                                 session.worker().loop.now());
     CHECK(finish_request(session, result) == (outcome != session_ended));
     const auto& counted = *session.client.figures;
     CHECK(std::cmp_equal(counted.queries.get(), count));
@@ -55,7 +55,8 @@ TEST_CASE_METHOD(stage_fixture, "A client whose primary is lost gets the outcome
     CHECK(run(end_request()) == request_outcome::connection_lost);
     CHECK(client.received() == expected);
     CHECK(session.client.last_sqlstate() == (expected.front() == 'E' ? expected.substr(2, 5) : ""));
-    CHECK(session.checkout.links.empty());
+    CHECK(session.checkout.connections.empty());
+    CHECK_FALSE(session.writes.may_exist());
 }
 
 TEST_CASE_METHOD(stage_fixture,
@@ -76,11 +77,11 @@ TEST_CASE_METHOD(
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
     send_from(standby, completion_reply("BEGIN", 'T'));
-    auto* const link = result_of(checkout);
-    REQUIRE(link);
-    send_request(session, *link, request);
+    auto* const server = result_of(checkout);
+    REQUIRE(server);
+    send_request(session, *server, request);
     session.work().retry_buffer.forget();  // forbids a retry, as if rows had been returned
-    relay_from(*link);
+    relay_from(*server);
     const bool is_lost = GENERATE(false, true);
     if (is_lost)
         disconnect(standby);

@@ -24,7 +24,7 @@ TEST_CASE_METHOD(stage_fixture,
     REQUIRE(route(messages{}.close_statement("s").sync()).choice.target == routing::target::local);
     CHECK(run(answer_command(session, request)) == request_outcome::answered_locally);
     CHECK(client.received() == "3 Z(I)");
-    CHECK(session.checkout.links.empty());
+    CHECK(session.checkout.connections.empty());
 }
 
 TEST_CASE_METHOD(stage_fixture, "A command of pgtorii in a failed transaction gets 25P02")

@@ -58,7 +58,7 @@ TEST_CASE_METHOD(stage_fixture, "A read gets 08006 if its standby is lost after 
     send_from(standby, rows);
     REQUIRE_THAT(client.received(), Catch::StartsWith("T D(1)"));
     disconnect(standby);
-    CHECK(relayed.now == relay_state::status::link_lost);
+    CHECK(relayed.now == relay_state::status::connection_lost);
     CHECK(run(end_request()) == request_outcome::connection_lost);
     CHECK(client.received() == "E(08006) Z(I)");
     CHECK(primary.received().empty());

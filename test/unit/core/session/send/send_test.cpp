@@ -48,11 +48,11 @@ TEST_CASE_METHOD(
     stage_fixture,
     "A write that is sent to a lost connection is left to the relay, which finds the loss")
 {
-    auto& link = check_out(query(a_write));
+    auto& server = check_out(query(a_write));
     primary.hang_up();
-    send_request(session, link, request);
-    relay_from(link);
-    CHECK(relayed.now == relay_state::status::link_lost);
+    send_request(session, server, request);
+    relay_from(server);
+    CHECK(relayed.now == relay_state::status::connection_lost);
     CHECK(client.received().empty());
 }
 

@@ -36,18 +36,18 @@ struct pool;
 /// One connection to a server, with the record of what it has: its state there, what it owes, what
 /// was prepared on it. Belongs to one session (on that session's worker), or, parked, to the pool.
 /// Its place in the budget of its node goes back when it is destroyed.
-class server_link : public replayed_state {
+class server_connection : public replayed_state {
 public:
-    server_link(link_pool& owner, std::shared_ptr<pool> home, int node_id);
-    ~server_link();
-    server_link(const server_link&) = delete;
-    server_link& operator=(const server_link&) = delete;
+    server_connection(link_pool& owner, std::shared_ptr<pool> owning, int node_id);
+    ~server_connection();
+    server_connection(const server_connection&) = delete;
+    server_connection& operator=(const server_connection&) = delete;
 
     int node() const { return node_; }
-    const std::shared_ptr<core::pool>& home() const { return home_; }
+    const std::shared_ptr<core::pool>& owning_pool() const { return pool_; }
 
-    /// Is released when the link is parked or destroyed. A session keeps the primary's slot itself,
-    /// since that outlasts the connection.
+    /// Is released when the connection is parked or destroyed. A session keeps the primary's slot
+    /// itself, since that outlasts the connection.
     pool_slot slot;
     runtime::transport transport;
     protocol::reply_ledger ledger;
@@ -59,9 +59,8 @@ public:
     ha::socket_address address;  ///< Where it is connected to: a cancel request goes there too.
     std::uint32_t backend_pid = 0;
     std::vector<std::byte> cancel_secret;
-    std::vector<std::pair<std::string, std::string>>
-        parameters;                        ///< ParameterStatus of its login, in order.
-    int major_version = 0;                 ///< Zero if unknown.
+    std::vector<std::pair<std::string, std::string>> parameters;  ///< As reported at login.
+    int major_version = 0;                                        ///< Zero if unknown.
     std::vector<std::byte> login_notices;  ///< For the client whose login it was.
     char status = 'I';                     ///< Of the last ReadyForQuery.
     message_run logged_replies;            ///< As log_backend_messages has told them.
@@ -78,7 +77,7 @@ public:
     core::catalog_counters catalog_counters;
     core::listed_settings listed_settings;
 
-    /// Called when it is first shared. `catalog` outlives the link.
+    /// Called when it is first shared. `catalog` outlives the connection.
     void watch_catalog(const catalog_change_counter& catalog)
     {
         catalog_ = &catalog;
@@ -98,10 +97,10 @@ public:
 
     core::plan_age plan_age;
 
-    /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
+    /// A Close of a name goes to the server: unless the request fails before it, nothing is left
     /// there, of whatever session.
     void note_close_sent(const std::string& name);
-    /// A statement of the session is prepared here in the middle of a unit, under this name.
+    /// A statement of the session is prepared here in the middle of a request, under this name.
     void note_brought(const std::string& name)
     {
         brought_names_.push_back(name);
@@ -112,9 +111,9 @@ public:
     /// Unknown code may have dropped or replaced the reset_statements().
     void doubt_reset_statements();
     /// ReadyForQuery has come.
-    void note_unit_end(bool has_failed)
+    void note_request_end(bool has_failed)
     {
-        if (has_failed || has_unsettled_) settle_unit(has_failed);
+        if (has_failed || has_unsettled_) settle_request(has_failed);
     }
     /// The session that has shared it last; nobody: it is fresh.
     session_key last_holder{};
@@ -123,11 +122,11 @@ public:
     std::uint16_t numbers_version = 0;  ///< Its session's at its last nextval() here.
     clock::time_point previous_holder_left{};
     bool began_in_recovery = false;  ///< As a server has told that does not report in_hot_standby.
-    /// DISCARD SEQUENCES goes to the server inside a unit, which may skip it.
+    /// DISCARD SEQUENCES goes to the server inside a request, which may skip it.
     void note_sequences_discarded() { sequences_are_new_ = has_unsettled_ = true; }
 
-    std::uint32_t cancels_under_way =
-        0;  ///< While not zero, nothing new is sent and it is not handed on.
+    /// While this is not zero, nothing new is sent, and no other session gets the connection.
+    std::uint32_t cancels_under_way = 0;
 
     /// Null unless resolve_commits can mark transactions here.
     std::unique_ptr<primary_run> run;
@@ -138,7 +137,8 @@ public:
     /// ha::node_view::generation_max when it was opened.
     std::uint32_t node_generation = UINT32_MAX;
     clock::time_point connected_at{};
-    /// By server_lifetime, less up to a tenth, so that links of one moment end one after the other.
+    /// By server_lifetime, less up to a tenth, so that connections of one moment end one after the
+    /// other.
     bool is_too_old(std::chrono::seconds lifetime, clock::time_point now) const
     {
         if (lifetime.count() == 0) return false;
@@ -169,7 +169,8 @@ public:
     clock::time_point returned_at{};      ///< When it was parked.
     /// As the server has reported it last.
     std::string application_name;
-    /// For SHOW: the beginning of what its session ran last, if that keeps the link afterwards.
+    /// For SHOW: the beginning of what its session ran last, if that keeps the connection
+    /// afterwards.
     std::string last_statement;
     link_facts facts() const;
 
@@ -196,13 +197,13 @@ public:
     /// system call.
     class scoped_cork {
     public:
-        explicit scoped_cork(server_link& link) : link_(link) { ++link_.cork_count_; }
-        ~scoped_cork() { --link_.cork_count_; }
+        explicit scoped_cork(server_connection& server) : server_(server) { ++server_.cork_count_; }
+        ~scoped_cork() { --server_.cork_count_; }
         scoped_cork(const scoped_cork&) = delete;
         scoped_cork& operator=(const scoped_cork&) = delete;
 
     private:
-        server_link& link_;
+        server_connection& server_;
     };
     /// Between these two, all that is sent stays in `output`.
     void withhold() { sendable_bytes_ = output.size(); }
@@ -216,21 +217,21 @@ public:
 private:
     friend class link_pool;
 
-    void settle_unit(bool has_failed);
+    void settle_request(bool has_failed);
 
     std::optional<std::size_t> sendable_bytes_;  // of `output`, while the rest is withheld
     std::uint8_t cork_count_ = 0;
     const catalog_change_counter* catalog_ = nullptr;
     std::uint64_t seen_generation_ = 0;
     bool has_unsettled_ = false;              // any of the next four
-    bool has_failed_ = false;                 // this unit, or one before it that is not settled
-    std::vector<std::string> closed_names_;   // in this unit
-    std::vector<std::string> brought_names_;  // in this unit
-    bool sequences_are_new_ = false;          // in this unit
+    bool has_failed_ = false;                 // this request, or one before it that is not settled
+    std::vector<std::string> closed_names_;   // in this request
+    std::vector<std::string> brought_names_;  // in this request
+    bool sequences_are_new_ = false;          // in this request
     clock::time_point newest_sharer_{};       // when that session began
     budget_account* counted_in_ = nullptr;
     link_pool& owner_;
-    std::shared_ptr<core::pool> home_;
+    std::shared_ptr<core::pool> pool_;
     int node_;
 };
 

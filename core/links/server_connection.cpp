@@ -1,4 +1,4 @@
-#include "core/links/server_link.hpp"
+#include "core/links/server_connection.hpp"
 
 #include "core/base/always_assert.hpp"
 #include "core/links/link_pool.hpp"
@@ -9,14 +9,15 @@
 
 namespace pgtorii::core {
 
-server_link::server_link(link_pool& owner, std::shared_ptr<core::pool> home, int node_id)
+server_connection::server_connection(link_pool& owner, std::shared_ptr<core::pool> owning,
+                                     int node_id)
     : owner_(owner),
-      home_(std::move(home)),
+      pool_(std::move(owning)),
       node_(node_id)
 {
 }
 
-server_link::~server_link()
+server_connection::~server_connection()
 {
     // Terminate, if the server is waiting for a message: it logs a connection that just ends in a
     // transaction.
@@ -29,7 +30,7 @@ server_link::~server_link()
     owner_.forget(*this);
 }
 
-void server_link::note_close_sent(const std::string& name)
+void server_connection::note_close_sent(const std::string& name)
 {
     const auto found = statements.find(name);
     if (found == statements.end()) return;
@@ -38,13 +39,13 @@ void server_link::note_close_sent(const std::string& name)
     has_unsettled_ = true;
 }
 
-void server_link::doubt_mark_statement()
+void server_connection::doubt_mark_statement()
 {
     const auto found = statements.find(mark_statement_name);
     if (found != statements.end() && found->second.id == mark_statement) found->second = {};
 }
 
-void server_link::doubt_reset_statements()
+void server_connection::doubt_reset_statements()
 {
     for (const auto& each : reset_statements()) {
         const auto found = statements.find(each.name);
@@ -52,10 +53,10 @@ void server_link::doubt_reset_statements()
     }
 }
 
-void server_link::settle_unit(bool has_failed)
+void server_connection::settle_request(bool has_failed)
 {
-    // Statements of ours that went out in front of the unit have a ReadyForQuery of their own: what
-    // is noted of the unit itself is not settled by that one.
+    // Statements of ours that went out in front of the request have a ReadyForQuery of their own:
+    // what is noted of the request itself is not settled by that one.
     has_failed_ |= has_failed;
     has_unsettled_ = !ledger.is_idle();
     if (has_unsettled_) return;
@@ -81,14 +82,14 @@ void server_link::settle_unit(bool has_failed)
     }
 }
 
-void server_link::note_plans_discarded()
+void server_connection::note_plans_discarded()
 {
     residue.remove(residue::foreign_plans);
     residue.remove(residue::private_plans);
     for (auto& [name, there] : statements) there.is_unread = true;
 }
 
-void server_link::note_discard_all()
+void server_connection::note_discard_all()
 {
     return_to_defaults();
     last_holder = {};
@@ -99,7 +100,7 @@ void server_link::note_discard_all()
     if (reported != parameters.end()) application_name = reported->second;
 }
 
-link_facts server_link::facts() const
+link_facts server_connection::facts() const
 {
     return {.node = node_,
             .backend_pid = backend_pid,
@@ -111,7 +112,7 @@ link_facts server_link::facts() const
             .last_statement = last_statement};
 }
 
-void server_link::send(std::span<const std::byte> bytes)
+void server_connection::send(std::span<const std::byte> bytes)
 {
     if (bytes.empty()) return;
     if (cork_count_ == 0 && !sendable_bytes_ && output.is_empty() && transport.is_writable()) {
@@ -122,7 +123,7 @@ void server_link::send(std::span<const std::byte> bytes)
     output.append(bytes);
 }
 
-bool server_link::flush()
+bool server_connection::flush()
 {
     if (output.is_empty() || sendable_bytes_ == 0 || !transport.is_writable()) return true;
     const auto sent =
@@ -137,7 +138,7 @@ bool server_link::flush()
     return true;
 }
 
-void server_link::restart_login()
+void server_connection::restart_login()
 {
     transport.close();
     output.clear();
@@ -147,7 +148,7 @@ void server_link::restart_login()
     residue = {};
 }
 
-void server_link::park()
+void server_connection::park()
 {
     always_assert(ledger.is_idle() && output.is_empty() && input.is_empty());
     always_assert(cancels_under_way == 0);
