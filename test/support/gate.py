@@ -230,9 +230,12 @@ class Gate:
     def wait_for_primary(self, node: int, asker: harness.Session | None = None) -> None:
         """Returns when this node is the primary that it uses."""
         self._wait_for_node(node, f"node {node} is the primary", asker, role="primary")
+        self._post("/api/barrier")
 
     def wait_for_status(self, node: int, status: str, asker: harness.Session | None = None) -> None:
         self._wait_for_node(node, f"node {node} is {status}", asker, status=status)
+        if status in ("up", "waiting"):
+            self._post("/api/barrier")
 
     def _wait_for_node(self, node: int, what: str, asker: harness.Session | None, **wanted) -> None:
         def is_so():
