@@ -17,6 +17,15 @@ struct replayable_state {
     session_settings settings;
     core::custom_names custom_names;  ///< The custom settings that it has defined on any server.
     prepared_statements prepared;
+
+    /// Adds what may change the result of a query to its key in the query cache.
+    template <class Key>
+    void add_to(Key& key)
+    {
+        if (const auto& current = settings.link_settings()) {
+            for (const auto& each : *current) key.add(each.sql);
+        }
+    }
 };
 
 /// A connection's default_transaction_isolation.
@@ -51,14 +60,16 @@ struct replayed_state {
                    return each.second.id == catalog_statement;
                });
     }
-    /// Records that DISCARD ALL has run.
+    /// Forgets what DISCARD ALL removes besides the settings.
+    void forget_discarded() { statements.clear(); }
+    /// Records that the connection has been reset for the next session.
     void return_to_defaults()
     {
         if (settings_version != 0) isolation = connection_isolation::unknown;
         settings_version = 0;
         settings.reset();
-        statements.clear();
         names_to_close.clear();
+        forget_discarded();
     }
     /// Forgets what refers to the session that releases the connection.
     void leave_session()

@@ -25,6 +25,8 @@ public:
         }
         bytes_.assign(rest.begin(), rest.end());
         offset_ = 0;
+        constexpr std::size_t reused_bytes_max = 4096;
+        if (rest.empty() && bytes_.capacity() > reused_bytes_max) bytes_.shrink_to_fit();
     }
     void append(std::span<const std::byte> more)
     {

@@ -83,11 +83,15 @@ std::unique_ptr<hosted_session> make_client_session(worker_context& worker, std:
 /// Handles notifications and closed connections. Returns false if the session is over.
 bool handle_idle_events(session_state& session);
 
+// Serves the clients that send no SQL through the stages.
+
 /// Serves a client of the PgBouncer-style admin console until it disconnects.
 runtime::task<> serve_console(client& client);
 
 /// Serves a replication client on the connection of its login, until either side closes.
 runtime::task<> serve_replication(client& client, checkout& checkout);
+
+// Reports on a session.
 
 /// The transient reasons that keep a session on a server. Any other reason names session state.
 inline constexpr std::string_view bound_by_transaction = "a transaction";

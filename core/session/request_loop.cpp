@@ -252,10 +252,10 @@ void take_events(session_state& session, std::uint32_t events)
 
 bool handle_idle_events(session_state& session)
 {
-    auto& links = session.checkout.connections;
+    auto& connections = session.checkout.connections;
     session.client.wants_cancel = false;  // there is no statement to cancel
-    for (std::size_t i = 0; i < links.size();) {
-        auto& server = *links[i];
+    for (std::size_t i = 0; i < connections.size();) {
+        auto& server = *connections[i];
         const bool is_alive = read_idle_connection(session, server);
         if (is_alive && !must_close_connection(session, server)) {
             ++i;

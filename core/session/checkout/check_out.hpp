@@ -53,8 +53,6 @@ runtime::task<server_connection*> move_to_next_primary(session_state& session);
 /// transaction.
 runtime::task<bool> move_transaction(session_state& session);
 
-// Handles a transaction that has lost its server and that the client has not ended.
-
 // Gets the pool slot for a request, on another server if a standby has none.
 //
 // A session with a standby's pool slot may wait for the primary's. A session with any slot waits
@@ -84,6 +82,8 @@ runtime::task<request_route> wait_to_route(session_state& session, request_frami
 /// transaction.
 runtime::task<request_outcome> refuse_after_routing_wait(session_state& session,
                                                          const request_framing& framing);
+
+// Moves a session to another node.
 
 /// Waits briefly until the standby `to` has all that the session may have read on `from`. Returns
 /// false if it has not.

@@ -12,6 +12,8 @@
 
 #include <algorithm>
 
+// Handles a transaction that has lost its server and that the client has not ended.
+
 namespace pgtorii::core {
 
 using routing::statement_kind;

@@ -151,6 +151,9 @@ std::vector<std::string> visible_statements(session_state& session, server_conne
                               *session.work().request.facts);
 }
 
+// Discards a connection's cached plans after a new object has hidden one of the same name. Such a
+// plan would use other objects than pgtorii's analysis assumes, and than a new session would.
+
 /// Returns true if the standby is known to have replayed the DDL. That is tracked only with causal
 /// reads or the query cache.
 bool has_replayed_ddl(const client& client, server_connection& server, clock::time_point hidden_at)
@@ -536,7 +539,7 @@ task<bool> replay_settings(session_state& session, server_connection& server)
     bool is_replayed = co_await replay_in_one_batch(session, server, statements);
     if (!is_replayed) is_replayed = co_await replay_one_by_one(session, server, discards_all);
     if (!is_replayed) co_return false;
-    if (discards_all) server.statements.clear();
+    if (discards_all) server.forget_discarded();
     if (discards_plans) server.note_plans_discarded();
     server.settings_version = wanted;
     server.settings = settings;

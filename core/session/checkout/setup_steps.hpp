@@ -60,9 +60,6 @@ std::string application_name_sql(const client& client);
 /// Replays the session's settings. Must complete before any message of the client is sent.
 runtime::task<bool> replay_settings(session_state& session, server_connection& server);
 
-// Discards a connection's cached plans after a new object has hidden one of the same name. Such a
-// plan would use other objects than pgtorii's analysis assumes, and than a new session would.
-
 // A connection on which another client has run user code is reset before its next use. For a
 // session without settings, the reset goes with the request, which saves a round trip.
 

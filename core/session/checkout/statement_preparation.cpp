@@ -240,13 +240,13 @@ task<bool> describe_sql_statements(session_state& session)
     const auto statements = session.record.prepared.take_undescribed();
     // The connection that ran PREPARE is still held, and has the types that it chose.
     for (const auto& statement : statements) {
-        const auto& links = session.checkout.connections;
-        const auto holder = std::ranges::find_if(links, [&statement](const auto& server) {
+        const auto& held = session.checkout.connections;
+        const auto holder = std::ranges::find_if(held, [&statement](const auto& server) {
             const auto entry = server->statements.find(statement->name);
             return !server->is_broken() && entry != server->statements.end() &&
                    entry->second.id == statement->id;
         });
-        if (holder == links.end() || statement->inferred.are_known()) continue;
+        if (holder == held.end() || statement->inferred.are_known()) continue;
         auto& server = **holder;
         internal_messages{session.worker(), server}
             .describe_statement(

@@ -57,6 +57,8 @@ void drop_at_checkout(session_state& session, server_connection& server);
 /// Records that a transaction that may move has lost its connection to the primary `node`.
 void displace_transaction(session_state& session, int node);
 
+// The requests that were sent ahead on a lost connection.
+
 /// Gives up the pipeline's connection, and returns the queued requests that may run again to the
 /// client's input. On a standby that is all of them. The pipeline ends if its queue is then empty.
 void return_queued_to_input(client& client, session_work& work, server_connection& server);
@@ -75,6 +77,8 @@ runtime::task<request_outcome> fail_if_canceled(session_state& session,
 /// Ends a request whose next segment (its part for one node) cannot be sent. The client's refusal
 /// says why. `is_whole` is that of the segment.
 runtime::task<> fail_segment(session_state& session, bool is_whole);
+
+// resolve_commits.
 
 /// The saved state of a connection that was lost during a commit.
 struct lost_commit {

@@ -38,6 +38,8 @@ runtime::task<> abandon_pipeline(session_state& session);
 /// lost.
 runtime::task<> check_catalog(session_state& session, server_connection* server);
 
+// The other reasons for which ReadyForQuery waits.
+
 /// Sends the withheld replies to a commit if the synchronous standbys confirm a later commit, and
 /// otherwise SQLSTATE 08007. `server` is null if the connection is lost.
 runtime::task<> confirm_commit(session_state& session, server_connection* server);

@@ -246,9 +246,7 @@ std::string_view cache_key_of(session_state& session, const cacheable_read& read
     key.add(catalog->version);
     if (catalog->may_answer_otherwise && !client.cluster().cache->shared)
         key.add(client.catalog().generation.load());
-    if (const auto& settings = record.settings.link_settings()) {
-        for (const auto& each : *settings) key.add(each.sql);
-    }
+    record.add_to(key);
     if (read.statement) {
         key.add(read.describes_statement ? "described" : "extended").add(read.arguments);
         if (read.needs_types) key.add("with types");

@@ -72,10 +72,6 @@ bool may_wait_for(const client& client, int node)
            client.cluster().cache->admission(loop.index()).may_wait(loop.now());
 }
 
-// A server that already holds the locks of a prepared statement does not notice REVOKE or a
-// replaced function until its next transaction. The result of a Bind in an open transaction is
-// therefore cached only if the server had all DDL before that transaction began.
-
 /// Returns true if a result whose tables this process has not written suits a causal read.
 bool is_recent_enough(const causal_reads& causal, const cached_result& cached)
 {
@@ -123,6 +119,12 @@ bool executes_select(const request_message& item)
 {
     return item.type == 'E' && item.is(routing::statement_kind::select);
 }
+
+/// Why a read cannot be cached. If it can, `why` is `none` and `catalog` is not null.
+struct cacheability {
+    routing::cache_refusal why = routing::cache_refusal::none;
+    const routing::catalog_facts* catalog = nullptr;
+};
 
 cacheability check_read_cacheable(session_state& session, const cacheable_read& read)
 {
@@ -183,6 +185,10 @@ fetch_result(session_state& session, const routing::catalog_facts& catalog, std:
 }
 
 }  // namespace
+
+// A server that already holds the locks of a prepared statement does not notice REVOKE or a
+// replaced function until its next transaction. The result of a Bind in an open transaction is
+// therefore cached only if the server had all DDL before that transaction began.
 
 void cached_reads::note_basis()
 {

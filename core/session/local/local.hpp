@@ -41,6 +41,8 @@ runtime::task<bool> answer_command_query(session_state& session);
 runtime::task<request_outcome> answer_leading_command(session_state& session,
                                                       const request_framing& framing);
 
+// The keys and replies of the query cache, for cached_reads.
+
 /// Describes a read for the query cache. Its pointers belong to the current request, and its texts
 /// are in the client's input.
 struct cacheable_read {
@@ -79,11 +81,5 @@ void send_cached_reply(session_state& session, const request_framing& framing,
 /// Returns why a query's result does or does not come from the cache, for EXPLAIN (ROUTE).
 std::string explain_caching(session_state& session, const routing::query_facts_ptr& facts,
                             std::string_view sql);
-
-/// Why a read cannot be cached. If it can, `why` is `none` and `catalog` is not null.
-struct cacheability {
-    routing::cache_refusal why = routing::cache_refusal::none;
-    const routing::catalog_facts* catalog = nullptr;
-};
 
 }  // namespace pgtorii::core

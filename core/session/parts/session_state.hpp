@@ -81,7 +81,7 @@ public:
         worker().rest(work_);
     }
 
-    /// Returns true until `length` after the first call since the last request, and arms a timer.
+    /// Returns true until `length` after the first call since session_work::postponed was reset.
     bool postpones(clock::duration length)
     {
         return work().postponed.lasts(worker().loop, client.events, event_deferred, length);
@@ -101,7 +101,7 @@ private:
     std::unique_ptr<session_ids> ids_;  // refers to work_
 };
 
-// Holds helpers that combine a session's server connections with its other parts.
+// These functions combine a session's server connections with its other parts.
 
 /// Returns true unless the session's connection to the primary is proven to have only state that
 /// can be replayed. Only then may the session release, exchange or outlive that connection.

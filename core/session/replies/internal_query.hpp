@@ -32,6 +32,8 @@ runtime::task<query_result> run_internal(session_state& session, server_connecti
 runtime::task<std::optional<std::string>>
 run_state_query(session_state& session, server_connection& server, std::string_view sql);
 
+// Rebuilds the session's transaction on a connection that lacks it.
+
 /// Returns true if a deferred BEGIN may be sent on `server`. A switchover waits for such a
 /// transaction, but none may begin on a former primary.
 bool may_begin_on(const cluster_context& cluster, const server_connection& server);

@@ -13,6 +13,9 @@
 #include <optional>
 #include <utility>
 
+// Chooses the node for each segment of an extended request: a run of messages that one node can
+// serve.
+
 namespace pgtorii::core {
 
 using routing::reason;

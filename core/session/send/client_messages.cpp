@@ -25,9 +25,6 @@
 #include <span>
 #include <string_view>
 
-// With resolve_commits, a query for the transaction ID (the mark) joins the client's messages; see
-// core/commit/commit_tracker.hpp.
-
 namespace pgtorii::core {
 
 using routing::statement_kind;
@@ -243,6 +240,9 @@ void note_execute(session_state& session, server_connection& server, const reque
     internal_messages{session.worker(), server, consumer::client}.query(*sql).send();
     return true;
 }
+
+// In a transaction whose commit_tracker is enabled, a query for the transaction ID (the mark) joins
+// the client's messages.
 
 bool is_plain_commit(const routing::query_facts& text)
 {
