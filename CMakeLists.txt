@@ -1,17 +1,10 @@
-cmake_minimum_required(VERSION 3.25)
-
-# clang 19 is preferred, because the profile of the hot paths is for it, and Debian 12's g++ is too old.
-if(NOT DEFINED CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
-  find_program(PGTORII_CLANG clang++-19)
-  if(PGTORII_CLANG)
-    set(CMAKE_CXX_COMPILER ${PGTORII_CLANG})
-  endif()
-endif()
+cmake_minimum_required(VERSION 4.4)
 
 project(pgtorii VERSION 0.3.0 LANGUAGES C CXX)
 include(packaging/version.cmake)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_C_STANDARD 23)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
@@ -26,14 +19,12 @@ if(PGTORII_CCACHE)
   set(CMAKE_C_COMPILER_LAUNCHER ${PGTORII_CCACHE})
 endif()
 
-option(PGTORII_LTO "Link-time optimisation" OFF)
 set(PGTORII_SANITIZE "" CACHE STRING "Sanitizers, as in -fsanitize=: 'address,undefined' or 'thread'")
-set(PGTORII_PROFILE "" CACHE STRING "Profile of the hot paths: 'use' bench/hot_paths.profdata, or 'make' one (bench/train)")
 option(PGTORII_TESTS "Build the tests" ON)
 
 # Before the options below, which are not for the sources of other projects.
 include(packaging/libraries.cmake)
-include(core/base/coroutine_probe.cmake)
+include(bench/profile.cmake)
 
 # The presets turn warnings into errors. char is unsigned by default on Arm, but hosts of both kinds must agree on hashes.
 add_compile_options(-Wall -Wextra -Wpedantic -fno-omit-frame-pointer -fsigned-char)
@@ -42,11 +33,6 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Xclang$<SEMICOLON>-fno-pch-timestamp>)
   # g++ would also warn of constructor parameters named after members, and of Boost's error categories.
   add_compile_options(-Wshadow -Wnon-virtual-dtor)
-  include(CheckLinkerFlag)
-  check_linker_flag(CXX -fuse-ld=lld PGTORII_HAS_LLD)
-  if(PGTORII_HAS_LLD)
-    add_link_options(-fuse-ld=lld)
-  endif()
 else()
   add_compile_options(-fpch-preprocess)  # for ccache
   add_compile_options(-Wno-mismatched-new-delete)  # Asio's allocator of coroutine frames causes it
@@ -64,7 +50,7 @@ function(pgtorii_compile_together target)
     target_precompile_headers(${target} PRIVATE ${ARGN})
     return()
   endif()
-  # The profile identifies static functions by the name of their translation unit, which a named group keeps.
+  # The profile has a file for each translation unit, whose name a named group keeps.
   set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
   get_target_property(sources ${target} SOURCES)
   set_source_files_properties(${sources} PROPERTIES UNITY_GROUP ${target})
@@ -72,35 +58,6 @@ function(pgtorii_compile_together target)
   target_compile_options(${target} PRIVATE -Wno-shadow $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endfunction()
 
-if(PGTORII_LTO AND NOT PGTORII_HAS_LLD)
-  message(FATAL_ERROR "PGTORII_LTO needs clang and lld. With other tools, set CMAKE_INTERPROCEDURAL_OPTIMIZATION instead.")
-elseif(PGTORII_LTO)
-  # lld needs no index in archives, and the archivers at hand (binutils, an older LLVM) can't read clang 19's objects.
-  set(CMAKE_CXX_ARCHIVE_CREATE "<CMAKE_AR> qcS <TARGET> <OBJECTS>")
-  set(CMAKE_CXX_ARCHIVE_APPEND "<CMAKE_AR> qS <TARGET> <OBJECTS>")
-  set(CMAKE_CXX_ARCHIVE_FINISH "")
-  set(CMAKE_AR /usr/bin/ar)
-  add_compile_options(-flto=thin)
-  # The cache spares what has not changed since the last link.
-  add_link_options(-flto=thin -Wl,--thinlto-cache-dir=${CMAKE_BINARY_DIR}/lto -Wl,--thinlto-cache-policy=cache_size_bytes=1g)
-endif()
-if(PGTORII_PROFILE AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  # Without the folder of the sources in the names of functions it fits every clone.
-  add_compile_options("SHELL:-mllvm -static-func-full-module-prefix=false")
-  if(PGTORII_PROFILE STREQUAL "make")
-    add_compile_options(-fprofile-generate=${CMAKE_BINARY_DIR}/profiles)
-    add_link_options(-fprofile-generate=${CMAKE_BINARY_DIR}/profiles)
-  else()
-    # A function that has changed since is optimised as if there were no profile.
-    set(profile ${PROJECT_SOURCE_DIR}/bench/hot_paths.profdata)
-    add_compile_options(-fprofile-use=${profile} -Wno-backend-plugin -Wno-profile-instr-out-of-date
-      -Wno-profile-instr-unprofiled)
-    # No compiler tells that an object depends on it, so its hash makes the command another one.
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${profile})
-    file(SHA256 ${profile} profile_hash)
-    add_compile_definitions(PGTORII_PROFILE_HASH="${profile_hash}")
-  endif()
-endif()
 if(PGTORII_SANITIZE)
   add_compile_options(-fsanitize=${PGTORII_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${PGTORII_SANITIZE})
@@ -158,6 +115,9 @@ foreach(name runtime ha core admin)
   pgtorii_compile_together(pgtorii_${name} core/runtime/control/precompiled.hpp)
 endforeach()
 pgtorii_compile_together(pgtorii_session core/session/precompiled.hpp)
+foreach(name protocol routing runtime core session)
+  pgtorii_profile(pgtorii_${name})
+endforeach()
 # In one translation unit, the stages would be inlined into serve_request() before its coroutine frame is laid out. The
 # frame would hold all their variables, and be too large for frame_store.
 set_source_files_properties(core/session/request_loop.cpp PROPERTIES UNITY_GROUP request_loop)

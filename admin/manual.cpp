@@ -201,7 +201,7 @@ std::string completion()
     for (const auto& each : usage_forms()) {
         if (!each.verb.empty()) words += fmt::format("{} ", each.verb);
         if (!each.is_control) continue;
-        const bool takes_server = each.rest.find("NAME") != std::string_view::npos;
+        const bool takes_server = each.rest.contains("NAME");
         commands += fmt::format("        *' {} '*) words=\"{}{}\" ;;\n", each.verb,
                                 control::option_names(each.verb),
                                 takes_server ? " $(_pgtorii_servers)" : "");

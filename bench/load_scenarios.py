@@ -235,7 +235,7 @@ def locks(setup: Setup) -> Table:
     yield ["workers", "reads", "1,000 waiters in another pool", "200 clients", "init, nine reads to one write"]
     directory = harness.make_directory()
     library, counts = directory / "lock_counter.so", directory / "counts"
-    subprocess.run(["clang++-19", "-std=c++20", "-O2", "-shared", "-fPIC", "-o", library,
+    subprocess.run(["g++", "-std=c++23", "-O2", "-shared", "-fPIC", "-o", library,
                     Path(__file__).with_name("lock_counter.cpp")], check=True)
     counts.write_bytes(bytes(16))
     counts.chmod(0o666)

@@ -238,7 +238,7 @@ class Bench:
                                  {"instructions": (many - few) / transactions})
 
     def without_debug_info(self) -> Path | None:
-        """A copy of pgtorii that valgrind can load: it gives up at DWARF 5, which clang writes."""
+        """A copy of pgtorii that valgrind can load: it gives up at DWARF 5, which compilers write."""
         if not self.plan.program:
             return None
         copy = self.cluster.directory / "pgtorii"

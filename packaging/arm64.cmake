@@ -1,4 +1,4 @@
-# The toolchain of the preset "arm64": clang, Debian 12's arm64 libraries in build/arm64-root, and qemu to run the result.
+# The toolchain of the preset "arm64": clang, the arm64 libraries in build/arm64-root, and qemu to run the result.
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
 set(debian_architecture arm64)
@@ -12,6 +12,11 @@ foreach(kind LIBRARY INCLUDE PACKAGE)
   set(CMAKE_FIND_ROOT_PATH_MODE_${kind} ONLY)
 endforeach()
 
+file(GLOB gcc_directory ${CMAKE_SYSROOT}/usr/lib/gcc/aarch64-conda-linux-gnu/*)
+if(NOT gcc_directory)
+  message(FATAL_ERROR "${CMAKE_SYSROOT} lacks the libraries of GCC 16. Delete it.")
+endif()
+include(${CMAKE_CURRENT_LIST_DIR}/clang.cmake)
 set(CMAKE_C_COMPILER_TARGET aarch64-linux-gnu)
 set(CMAKE_CXX_COMPILER_TARGET aarch64-linux-gnu)
 find_program(CMAKE_STRIP aarch64-linux-gnu-strip REQUIRED)

@@ -59,12 +59,22 @@ macro(pgtorii_require description debian fedora)
   endif()
 endmacro()
 
-set(compiler_version_min 14)
+set(compiler_version_min 16)
 if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
-  set(compiler_version_min 19)
+  set(compiler_version_min 22)
 endif()
-pgtorii_require("clang 19 or g++ 14, or later, in a new build directory: ${CMAKE_CXX_COMPILER} has version \
-${CMAKE_CXX_COMPILER_VERSION}" clang-19 gcc-c++ CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL compiler_version_min)
+if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS compiler_version_min)
+  message(FATAL_ERROR "pgtorii needs GCC 16 or later, but ${CMAKE_CXX_COMPILER} has version ${CMAKE_CXX_COMPILER_VERSION}. "
+    "Delete ${CMAKE_BINARY_DIR}, and see \"Building from source\" in docs/installing.md.")
+endif()
+
+# A compiler that is not the system's has a newer libstdc++ than the one that the program would find.
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so OUTPUT_VARIABLE standard_library
+  OUTPUT_STRIP_TRAILING_WHITESPACE)
+file(REAL_PATH ${standard_library} standard_library)
+if(NOT standard_library MATCHES "^/usr/lib" AND NOT PGTORII_SANITIZE)
+  add_link_options(-static-libstdc++)
+endif()
 
 # A target for a library that not every system has CMake or pkg-config files for.
 macro(pgtorii_find_library target header file description debian fedora)

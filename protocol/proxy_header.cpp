@@ -35,7 +35,7 @@ proxy_header proxied_client(std::size_t size, std::string_view address, int port
 std::optional<std::string> read_proxy_address(std::string_view text, bool is_ipv4)
 {
     std::string bytes(is_ipv4 ? 4 : 16, '\0');
-    if (text.find('\0') != text.npos ||
+    if (text.contains('\0') ||
         ::inet_pton(is_ipv4 ? AF_INET : AF_INET6, std::string{text}.c_str(), bytes.data()) != 1)
         return std::nullopt;
     return bytes;

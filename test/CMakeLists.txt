@@ -1,9 +1,3 @@
-if(PGTORII_LTO)
-  # The libraries are optimized already. To do that again for each test program would take most of the build's time.
-  add_compile_options(-fno-lto)
-  add_link_options(-Wl,--lto-O0,--lto-CGO0)
-endif()
-
 # Unit tests: one program for each folder under test/unit, from its *_test.cpp files.
 if(Catch2_VERSION VERSION_LESS 3)
   add_library(pgtorii_catch_main STATIC unit/catch_main.cpp)

@@ -76,9 +76,9 @@ def run_tool(*command: str) -> bool:
 
 def check_format(_) -> bool:
     sources = nonempty(files(*CPP_PATTERNS, "*.c"))
-    if run_tool("clang-format-19", "--dry-run", "-Werror", *sources):
+    if run_tool("clang-format-22", "--dry-run", "-Werror", *sources):
         return True
-    print("\nclang-format-19 -i FILE... lays them out.")
+    print("\nclang-format-22 -i FILE... lays them out.")
     return False
 
 
@@ -114,6 +114,8 @@ class Tidy:
 
     def __init__(self, build: Path):
         commands = json.loads((build / "compile_commands.json").read_text())
+        self._gcc_directory = subprocess.run([shlex.split(commands[0]["command"])[0], "-print-file-name="], check=True,
+                                             capture_output=True, text=True).stdout.strip()
         # The longest command of a folder wins, because some files have additional definitions.
         self._flags = {str(Path(each["file"]).relative_to(ROOT).parent): self._flags_of(each["command"])
                        for each in sorted(commands, key=lambda each: len(each["command"]) - 2 * len(each["file"]))
@@ -121,8 +123,9 @@ class Tidy:
 
     @staticmethod
     def _flags_of(command: str) -> list[str]:
-        """Returns the compiler's flags, without the precompiled header, which may not have been built."""
-        return shlex.split(re.sub(r"^.*?\+\+\S* |-Xclang -include(-pch)? -Xclang \S+|-o \S+ -c \S+", "", command))
+        """Returns what clang needs of GCC's flags: the language, the macros and the paths of the headers."""
+        words = shlex.split(command.replace(" -isystem ", " -isystem"))
+        return [word for word in words if word.startswith(("-std=", "-D", "-I", "-isystem", "-fsigned-char"))]
 
     def check(self, names: list[str]) -> list[str]:
         """Returns the findings in these files of one library, and in the headers that they include."""
@@ -134,9 +137,10 @@ class Tidy:
         with tempfile.NamedTemporaryFile("w", suffix=".cpp") as text:
             text.writelines(f'#include "{ROOT / name}"\n' for name in names)
             text.flush()
-            done = subprocess.run(["clang-tidy-19", "--quiet", f"--config-file={ROOT}/.clang-tidy",
+            done = subprocess.run(["clang-tidy-22", "--quiet", f"--config-file={ROOT}/.clang-tidy",
                                    f"--header-filter=^{re.escape(str(ROOT))}/", text.name, "--", *flags,
-                                   "-ferror-limit=0"], capture_output=True, text=True)
+                                   f"--gcc-install-dir={self._gcc_directory}", "-ferror-limit=0"],
+                                  capture_output=True, text=True)
         found = re.split(r"^(?=/\S+: (?:error|warning): )", done.stdout, flags=re.MULTILINE)
         found = [each.removeprefix(f"{ROOT}/") for each in found if each.startswith(f"{ROOT}/")]
         if done.returncode and not found:

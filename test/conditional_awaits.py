@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Finds each co_await after &&, || or ? that g++ 14 would evaluate even if the condition rules it out.
+"""Finds each co_await after &&, || or ? that GCC 16 would evaluate even if the condition rules it out.
 
 That compiler respects the condition only if the co_await is in the last operand, and the expression is the whole
 condition of an if statement, or the whole initializer of a variable.
@@ -37,6 +37,6 @@ def unsafe_lines(source: str) -> Iterator[int]:
 
 
 if __name__ == "__main__":
-    sys.exit("\n".join(f"{name}:{line}: g++ 14 evaluates this co_await unconditionally; use an if statement"
+    sys.exit("\n".join(f"{name}:{line}: GCC 16 evaluates this co_await unconditionally; use an if statement"
                        for name in checks.nonempty(checks.files("*.cpp", "*.hpp"))
                        for line in unsafe_lines((checks.ROOT / name).read_text())) or 0)

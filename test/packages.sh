@@ -83,12 +83,22 @@ disable_new_services() {
     [ ${#names[@]} -eq 0 ] || echo "Stopped and disabled the new services: $(printf '%s\n' "${names[@]}" | sort -u | paste -sd ' ')"
 }
 
+# Debian's own compiler and CMake are too old, so they are not in .packages.
+require_toolchain() {
+    local version
+    version=$(cmake --version 2>/dev/null | sed -n 's/^cmake version //p' || true)
+    command -v "${CXX:-c++}" >/dev/null && dpkg --compare-versions "${version:-0}" ge 4.4 && return
+    echo 'pgtorii needs GCC 16 and CMake 4.4; see "Building from source" in docs/installing.md.' >&2
+    exit 1
+}
+
 # install_packages PURPOSE...: no output when nothing is missing. Ends the script when it can't.
 install_packages() {
     if [ "$system" = other ]; then
         require_programs "$@"
         return
     fi
+    [[ " $* " != *" build "* ]] || require_toolchain
     local name missing=()
     for name in $(list_packages "$system" "$@"); do
         [ "$(dpkg-query -W -f='${db:Status-Status}' "$name" 2>/dev/null)" = installed ] || missing+=("$name")

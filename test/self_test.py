@@ -56,7 +56,7 @@ class Checks(InDirectory):
         git(self.tree, "log", "-1", "--format=%H", f"--output={self.tree}/test/tidy_base")
 
     def check(self, name: str, code: int, words: str) -> None:
-        command = {"file": str(self.tree / "core/a.cpp"), "command": "clang++ -std=c++20"}
+        command = {"file": str(self.tree / "core/a.cpp"), "command": "g++ -std=c++23"}
         (self.directory / "compile_commands.json").write_text(json.dumps([command]))
         done = python(self.tree / "test/checks.py", "--build", self.directory, name)
         self.assertIn(words, done.stdout)

@@ -243,9 +243,8 @@ private:
         const auto& rows = facts_of(primary_).receivers;
         // The standby may be cascading, so search the WAL receivers of all servers.
         const bool exists = std::ranges::any_of(servers_, [&](server each) {
-            return std::ranges::find(facts_of(each).receivers, name,
-                                     &ha::replication_row::application_name) !=
-                   facts_of(each).receivers.end();
+            return std::ranges::contains(facts_of(each).receivers, name,
+                                         &ha::replication_row::application_name);
         });
         if (name.empty() || exists || conf_.node(standby.node).is_discovered) return;
         constexpr std::size_t listed_name_count_max = 10;

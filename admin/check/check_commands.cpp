@@ -88,8 +88,7 @@ bool can_access(const fs::path& path, const process_user& account, int mode)
         return mode == R_OK || S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
     const auto bit = static_cast<mode_t>(mode);
     if (found.st_uid == account.user) return (found.st_mode & (bit << 6U)) != 0;
-    const bool is_group_member =
-        std::ranges::find(account.groups, found.st_gid) != account.groups.end();
+    const bool is_group_member = std::ranges::contains(account.groups, found.st_gid);
     return (found.st_mode & (is_group_member ? bit << 3U : bit)) != 0;
 }
 
@@ -189,8 +188,7 @@ bool command_starts_server(std::string_view text)
     file.read(script.data(), static_cast<std::streamsize>(script.size()));
     script.resize(static_cast<std::size_t>(file.gcount()));
     // Skip scripts that use ssh: only a shell could determine where their commands run.
-    return script.starts_with("#!") && script.find("ssh") == std::string::npos &&
-           starts_local_server(script);
+    return script.starts_with("#!") && !script.contains("ssh") && starts_local_server(script);
 }
 
 }  // namespace
@@ -207,7 +205,7 @@ bool starts_local_server(std::string_view text)
         const auto word = text.substr(0, text.find_first_of(is_comment ? "\n" : " \t\n;&|()'\""));
         const auto name = word.substr(word.rfind('/') + 1);
         if (is_pg_ctl && !is_indirect && (word == "start" || word == "restart")) return true;
-        is_indirect |= std::ranges::find(indirect_launchers, name) != indirect_launchers.end();
+        is_indirect |= std::ranges::contains(indirect_launchers, name);
         is_pg_ctl |= name == "pg_ctl" || name == "pg_ctlcluster";
         if (word.size() == text.size()) break;
         const char next = text[word.size()];
@@ -258,8 +256,7 @@ std::optional<std::string> program_of(std::string_view text)
         if (!read || read->word.empty()) return std::nullopt;
         text.remove_prefix(read->size);
         if (is_assignment(read->word) || read->word == "exec") continue;
-        if (std::ranges::find(shell_builtins, read->word) != shell_builtins.end())
-            return std::nullopt;
+        if (std::ranges::contains(shell_builtins, read->word)) return std::nullopt;
         return std::move(read->word);
     }
 }
@@ -295,7 +292,7 @@ process_user find_process_user(const fs::path& pid_file)
 program_facts inspect_program(const std::string& program, const process_user& account)
 {
     if (program.starts_with('/')) return inspect_path(program, account);
-    if (program.find('/') != std::string::npos) return {program_fault::relative, program};
+    if (program.contains('/')) return {program_fault::relative, program};
     const char* const path = std::getenv("PATH");
     for (const auto each : config::split_list(path ? path : "/usr/bin:/bin", ':')) {
         const auto candidate = fs::path{each} / program;

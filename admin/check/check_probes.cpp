@@ -424,7 +424,7 @@ private:
         const auto query = auth_query_test_sql(conf_.values.auth_query, as.user);
         co_await connection.ask(query);
         facts_.auth_query_error = connection.cause();
-        if (connection.cause().empty() && conf_.values.auth_query.find("$1") == std::string::npos)
+        if (connection.cause().empty() && !conf_.values.auth_query.contains("$1"))
             facts_.auth_query_error = "query has no parameter $1 for the user name";
     }
 

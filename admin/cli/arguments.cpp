@@ -109,8 +109,8 @@ verb verb_of(std::span<char* const> words)
     // getopt_long has moved on: a long option is the argument before. A short one is in optopt,
     // where a known long option without its value stands too, by its letter.
     const std::string last = arguments[static_cast<std::size_t>(optind) - 1];
-    const bool is_unknown_letter = optopt != 0 && optopt < option_check_config &&
-                                   letters.find(static_cast<char>(optopt)) == letters.npos;
+    const bool is_unknown_letter =
+        optopt != 0 && optopt < option_check_config && !letters.contains(static_cast<char>(optopt));
     const auto option_text = is_unknown_letter || !last.starts_with("--")
                                  ? fmt::format("-{}", static_cast<char>(optopt))
                                  : last;

@@ -85,7 +85,7 @@ import_options parse_options(std::span<const std::string> arguments)
 std::string pool_passwd_setting(const std::string& pool_passwd)
 {
     if (pool_passwd.empty()) return "pool_passwd";
-    if (pool_passwd.find('/') == std::string::npos) return pool_passwd;
+    if (!pool_passwd.contains('/')) return pool_passwd;
     return std::filesystem::absolute(pool_passwd).lexically_normal().string();
 }
 

@@ -56,7 +56,7 @@ std::string help_of_flags(std::string_view command)
 void take_operands(options& opts, const std::vector<std::string>& operands)
 {
     const auto form = std::ranges::find(usage_forms(), opts.command, &usage_form::verb);
-    const std::size_t count_max = form->rest.find("NAME") == std::string_view::npos ? 0 : 1;
+    const std::size_t count_max = !form->rest.contains("NAME") ? 0 : 1;
     if (operands.size() > count_max) {
         throw bad_usage{fmt::format("too many command-line arguments (first is {})",
                                     config::in_quotes(operands[count_max]))};
@@ -113,7 +113,7 @@ std::string help_text(std::string_view command)
         text += fmt::format("  pgtorii {} {}\n    {}\n{}\n", each.verb, each.rest, each.meaning,
                             help_of_flags(each.verb));
     }
-    if (text.find("NAME") != std::string::npos)
+    if (text.contains("NAME"))
         text +=
             "NAME is a server's name in \"pgtorii status\", its ID, its host, or host:port.\n\n";
     return text + fmt::format(R"(Common options:

@@ -59,7 +59,7 @@ std::string size_text(double size)
 std::string address_of(const json::value& object, std::string_view port_key = "port")
 {
     const auto host = text(object, "host");
-    const bool is_ipv6 = host.find(':') != std::string::npos;
+    const bool is_ipv6 = host.contains(':');
     return fmt::format("{}:{}", is_ipv6 ? "[" + host + "]" : host, text(object, port_key));
 }
 

@@ -25,7 +25,7 @@ std::string psql_command(const plan& setup, const address& server)
 {
     // psql would read a name with an equals sign as a connection string.
     const auto& name = setup.where.login.database;
-    const auto database = name.find('=') == name.npos ? name : "dbname=" + ha::conninfo_value(name);
+    const auto database = !name.contains('=') ? name : "dbname=" + ha::conninfo_value(name);
     return fmt::format("psql -h {} -p {} -U {} -d {}", ha::shell_word(server.host), server.port,
                        ha::shell_word(setup.where.login.user), ha::shell_word(database));
 }
@@ -117,7 +117,7 @@ void print_site_steps(const plan& setup, std::ostream& terminal)
     terminal << "Copy each directory to its host, and start the services:\n";
     for (const auto& each : setup.site.hosts) {
         if (!each.watchdog_id && !setup.enables_rejoin(each)) continue;
-        const bool is_ipv6 = each.name.find(':') != std::string::npos;
+        const bool is_ipv6 = each.name.contains(':');
         terminal << fmt::format("    scp -rp {0} root@{1}: && ssh root@{2} {2}/install\n",
                                 shell_quoted_path(setup, each.name),
                                 is_ipv6 ? "[" + each.name + "]" : each.name, each.name);

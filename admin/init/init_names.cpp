@@ -52,8 +52,7 @@ std::vector<std::string> host_names_of(const std::string& numeric, std::string_v
     const std::string full = found.data();
     std::vector<std::string> names{full};
     if (const auto dot = full.find('.'); dot != full.npos)
-        names.insert(example.find('.') == example.npos ? names.begin() : names.end(),
-                     full.substr(0, dot));
+        names.insert(!example.contains('.') ? names.begin() : names.end(), full.substr(0, dot));
     std::erase_if(names, [&](const std::string& name) { return !resolves_only_to(name, numeric); });
     return names;
 }
@@ -69,8 +68,7 @@ survey with_host_based_names(survey cluster)
 {
     for (auto& each : cluster.servers) {
         const auto& name = each.application_name;
-        const bool is_default =
-            name.empty() || name == "walreceiver" || name.find('/') != name.npos;
+        const bool is_default = name.empty() || name == "walreceiver" || name.contains('/');
         if (!is_default || is_listed_as_synchronous(cluster, each)) continue;
         const auto& host = each.where.host;
         const auto label = host.substr(0, host.find('.'));

@@ -67,7 +67,7 @@ host_plan plan_this_host(const request& opts)
     host.rest_port = free_port("localhost", host.rest_port, {host.port, host.pcp_port});
     if (::faccessat(AT_FDCWD, config::socket_directory, W_OK | X_OK, AT_EACCESS) != 0) {
         const bool fits = output_directory.size() <= socket_directory_bytes_max &&
-                          output_directory.find(',') == output_directory.npos;
+                          !output_directory.contains(',');
         host.socket_directory = fits ? output_directory : "/tmp";
     }
     return host;

@@ -37,7 +37,7 @@ bool change_settings(const plan& setup, std::ostream& terminal)
                  run_generated_sql(setup.where, setup.cluster.servers[node].where,
                                    setting_queries(setup, node))) {
                 if (!each.starts_with("ALTER")) continue;
-                const bool may_have_password = each.find("primary_conninfo") != each.npos;
+                const bool may_have_password = each.contains("primary_conninfo");
                 terminal << fmt::format("node {}: {}\n", node,
                                         may_have_password
                                             ? "application_name in primary_conninfo is " +

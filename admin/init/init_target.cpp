@@ -120,8 +120,8 @@ config::settings tls_in(ha::conninfo_options& options, const std::string& home)
 std::string address::text() const
 {
     const auto shown = config::printable(host);
-    return host.find(':') == host.npos ? fmt::format("{}:{}", shown, port)
-                                       : fmt::format("[{}]:{}", shown, port);
+    return !host.contains(':') ? fmt::format("{}:{}", shown, port)
+                               : fmt::format("[{}]:{}", shown, port);
 }
 
 address address_from(std::string_view text, int default_port)

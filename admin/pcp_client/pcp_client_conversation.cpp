@@ -133,8 +133,7 @@ conversation::state conversation::on_response(std::string_view body)
     const bool is_last = tag == "CommandComplete";
     // Skip the row count, because CommandComplete ends the rows.
     if (tag == "ArraySize") return state::wants_answer;
-    if (!is_last && std::ranges::find(row_tags, tag) == row_tags.end())
-        return fail(invalid_response().what());
+    if (!is_last && !std::ranges::contains(row_tags, tag)) return fail(invalid_response().what());
     row_bytes_ += sizeof(std::string) + rest.size();
     if (row_bytes_ > answer_bytes_max) return fail(invalid_response().what());
     if (!is_last || !rest.empty()) rows_.emplace_back(rest);

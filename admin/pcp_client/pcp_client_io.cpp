@@ -120,8 +120,8 @@ connection connect_to(const std::string& host, int port, std::chrono::seconds li
     if (host.empty()) return connect_locally(port, limit);
     if (!host.starts_with('/')) return connect_by_tcp(host, port, limit);
     const auto path = socket_path(host, port);
-    const bool is_default = std::ranges::find(default_socket_directories, std::string_view{host}) !=
-                            default_socket_directories.end();
+    const bool is_default =
+        std::ranges::contains(default_socket_directories, std::string_view{host});
     connection opened{.socket = connect_unix(path, limit), .host = is_default ? "localhost" : host};
     if (!opened.socket.is_open()) refuse("socket", path, std::strerror(errno));
     return opened;

@@ -51,7 +51,7 @@ std::vector<option_row> options_of(const program& prog)
     std::vector<option_row> program_options;
     std::ranges::copy_if(option_table, std::back_inserter(program_options),
                          [&](const option_row& each) {
-                             return common_keys.find(each.key) != common_keys.npos ||
+                             return common_keys.contains(each.key) ||
                                     prog.options.find(each.key) != prog.options.npos;
                          });
     return program_options;
@@ -176,7 +176,7 @@ std::string help_text(const program& prog)
     std::string text = fmt::format("{} - {}\n\nUsage:\n  {} [OPTION]...{}\n\nOptions:\n", prog.name,
                                    prog.purpose, prog.name,
                                    prog.number == nullptr ? ""
-                                   : prog.needs_number    ? fmt::format(" {}", prog.number->name)
+                                   : prog.needs_number ? fmt::format(" {}", prog.number->name)
                                                        : fmt::format(" [{}]", prog.number->name));
     for (const auto& each : options_of(prog)) {
         const auto name = each.argument != nullptr ? fmt::format("{}={}", each.name, each.argument)

@@ -128,8 +128,7 @@ public:
         inspect_replication();
         for (auto& each : problems_) {
             each.hint = hint_for_manager(conf_, each.hint);
-            if (!conf_.values.pcp_rejoin_user.empty() &&
-                each.hint.find("pgtorii rejoin") != std::string::npos)
+            if (!conf_.values.pcp_rejoin_user.empty() && each.hint.contains("pgtorii rejoin"))
                 each.hint += " On a host that pgtorii init has set up, each start of PostgreSQL "
                              "runs rejoin, and pgtorii-rejoin.service restarts a former primary.";
             if (is_transient(each))

@@ -88,7 +88,7 @@ std::string hba_name(std::string_view name)
 std::string hba_record(const ha::check_login& as, std::string_view server_message)
 {
     const auto database_and_user = fmt::format("{} {}", hba_name(as.database), hba_name(as.user));
-    if (server_message.find("[local]") != std::string_view::npos)
+    if (server_message.contains("[local]"))
         return fmt::format("local {} scram-sha-256", database_and_user);
     const auto from = address_in(server_message);
     if (!from) return fmt::format("host {} ADDRESS-OF-PGTORII/32 scram-sha-256", database_and_user);
@@ -189,7 +189,7 @@ bool has_stored_clients(const config::settings& values, const core::login_rules&
 std::string advice_on_lookup(const configuration& conf, std::string_view error)
 {
     // A permission error names the catalog in every message language.
-    if (error.find(" pg_authid") != error.npos || error.find(" pg_shadow") != error.npos)
+    if (error.contains(" pg_authid") || error.contains(" pg_shadow"))
         return "auth_query needs a SECURITY DEFINER function that a superuser owns. Without a "
                "superuser, as on Amazon RDS, "
                "Cloud SQL and Azure, remove auth_query, set ssl = on and enable_pool_hba = on, and "
@@ -205,8 +205,7 @@ std::string advice_on_lookup(const configuration& conf, std::string_view error)
 
 bool is_hba_refusal(const ha::login_rejection& rejection)
 {
-    return rejection.sqlstate == "28000" &&
-           rejection.message.find("pg_hba.conf") != std::string::npos;
+    return rejection.sqlstate == "28000" && rejection.message.contains("pg_hba.conf");
 }
 
 problem rejected_login(const configuration& conf, int node, const login& by,

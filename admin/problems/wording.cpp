@@ -28,13 +28,12 @@ std::string passwd_command(const configuration& conf, std::string_view user)
 std::string hint_for_manager(const configuration& conf, std::string_view hint)
 {
     constexpr std::string_view command = "pgtorii rejoin";
-    if (!conf.cluster.failover.has_manager || hint.find(command) == hint.npos)
-        return std::string{hint};
+    if (!conf.cluster.failover.has_manager || !hint.contains(command)) return std::string{hint};
     std::string kept;
     while (!hint.empty()) {
         const auto end = hint.find(". ");
         const auto sentence = end == hint.npos ? hint : hint.substr(0, end + 2);
-        if (sentence.find(command) == hint.npos) kept += sentence;
+        if (!sentence.contains(command)) kept += sentence;
         hint.remove_prefix(sentence.size());
     }
     if (kept.ends_with('.')) kept += ' ';

@@ -100,7 +100,7 @@ start_options parse_postmaster_opts(std::string_view text)
         const auto option = word.substr(0, 2);
         if (option != "-D" && option != "-p" && option != "-c" && option != "--") continue;
         const auto value = word.size() > 2 ? word.substr(2) : next();
-        if (value.empty() || (option != "-D" && value.find("password") != value.npos)) continue;
+        if (value.empty() || (option != "-D" && value.contains("password"))) continue;
         options.arguments.insert(options.arguments.end(), {option == "--" ? "-c" : option, value});
     }
     return options;

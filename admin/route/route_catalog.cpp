@@ -285,8 +285,7 @@ private:
     bool is_system(const std::string& name) const
     {
         if (name.starts_with("pg_catalog.")) return true;
-        return name.starts_with("pg_") && name.find('.') == std::string::npos &&
-               !model_.relations_.contains(name);
+        return name.starts_with("pg_") && !name.contains('.') && !model_.relations_.contains(name);
     }
 
     void ask_relation(const std::string& name)

@@ -54,7 +54,7 @@ bool is_plain_log(std::string_view head)
 {
     const auto line = head.substr(0, head.find('\n'));
     return std::ranges::any_of(std::array{"LOG:  ", "ERROR:  ", "FATAL:  ", "STATEMENT:  "},
-                               [line](const char* word) { return line.find(word) != line.npos; });
+                               [line](const char* word) { return line.contains(word); });
 }
 
 }  // namespace
@@ -123,7 +123,7 @@ input_format recognise(std::string_view head)
     // A log that was cut begins inside a record. A script may quote a line of one, but rarely the
     // session id.
     for (const auto line : config::split_list(head, '\n')) {
-        const bool has_session = line.find("\"session_id\":") != std::string_view::npos;
+        const bool has_session = line.contains("\"session_id\":");
         if (line.starts_with(jsonlog_start) && has_session) return input_format::jsonlog;
         if (begins_csvlog_record(line) && has_session_column(line)) return input_format::csvlog;
     }

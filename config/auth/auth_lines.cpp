@@ -192,7 +192,7 @@ bool auth_lines::cut_line(const place& where, std::string_view text, auth_line& 
         report(severity::error, where.file, where.line, std::move(message));
         return false;
     };
-    if (text.find('\0') != text.npos) return refuse("the line contains a zero byte");
+    if (text.contains('\0')) return refuse("the line contains a zero byte");
     cutter input(text);
     bool is_list = false;
     while (auto found = input.next()) {

@@ -31,7 +31,7 @@ std::string find_ambiguity(std::string_view text)
     for (std::size_t at = 0; at + 1 < text.size(); ++at) {
         const char next = text[at + 1];
         if (text[at] == '\\') {
-            if (escapes.find(next) != escapes.npos) return fmt::format("\\{}", next);
+            if (escapes.contains(next)) return fmt::format("\\{}", next);
             ++at;
         } else if (text[at] == '(' && next == '?' && text.substr(at, 3) != "(?:" &&
                    !(at == 0 && text.starts_with("(?i)"))) {

@@ -36,7 +36,7 @@ result<ident_maps::entry, problem> entry_of(const auth_line& line)
     if (!user_name) return user_name.error();
     made.user = std::move(*user_name);
     made.takes_group = made.expression && made.user.what == auth_name::kind::exact &&
-                       made.user.text.find(group_mark) != std::string::npos;
+                       made.user.text.contains(group_mark);
     if (made.takes_group && !made.expression->has_group())
         return problem{fmt::format("{} contains \\1, but {} has no parenthesized subexpression",
                                    in_quotes(user.text), in_quotes(name.text)),

@@ -24,8 +24,8 @@ ip_address::ip_address(std::span<const std::uint8_t, ipv6_bytes> ipv6)
 
 std::optional<ip_address> ip_address::parse(std::string_view text)
 {
-    if (text.size() > text_bytes_max || text.find('\0') != text.npos) return std::nullopt;
-    const bool is_ipv6 = text.find(':') != text.npos;
+    if (text.size() > text_bytes_max || text.contains('\0')) return std::nullopt;
+    const bool is_ipv6 = text.contains(':');
     if (is_ipv6) text = text.substr(0, text.find('%'));
     const std::string terminated(text);
     std::array<std::uint8_t, ipv6_bytes> bytes{};

@@ -57,7 +57,7 @@ std::string advice_on_word(const Words& words, std::string_view text, std::strin
 {
     auto meant = lower_case(text.substr(0, text.find_last_not_of(";,.") + 1));
     if (meant.starts_with("scram")) meant = "scram-sha-256";
-    const bool is_known = std::ranges::find(words, meant, &Words::value_type::first) != words.end();
+    const bool is_known = std::ranges::contains(words, meant, &Words::value_type::first);
     return is_known ? fmt::format("Write {}.", meant) : std::move(all);
 }
 
@@ -91,7 +91,7 @@ public:
         const auto& kind = one("the connection type");
         if (!find_word(kind_words, kind.text, made.kind))
             refuse(fmt::format("invalid connection type {}", shown_word(kind.text)),
-                   kind.text.find(' ') != std::string::npos
+                   kind.text.contains(' ')
                        ? "Delete the double quotes around the line."
                        : advice_on_word(kind_words, kind.text,
                                         "Write local, host, hostssl, hostnossl, hostgssenc or "
@@ -179,7 +179,7 @@ private:
         const auto slash = text.find('/');
         const auto base = text.substr(0, slash);
         const auto parsed = address_of(base);
-        const bool is_mapped = base.find(':') != base.npos;
+        const bool is_mapped = base.contains(':');
         if (parsed && slash != text.npos)
             return network(*parsed, text.substr(slash + 1), is_mapped);
         if (parsed) return masked(*parsed, is_mapped);
@@ -229,7 +229,7 @@ private:
         if (!made)
             refuse(fmt::format("invalid CIDR mask {} of address {}", in_quotes(prefix),
                                base.to_text()),
-                   prefix.find('.') != prefix.npos
+                   prefix.contains('.')
                        ? fmt::format("Separate the mask with a space: {} {}.", base.to_text(),
                                      printable(prefix))
                        : "The mask is a number of bits: at most 32 for IPv4, 128 for IPv6.");
@@ -262,7 +262,7 @@ private:
         if (text.empty() || text == ".") refuse("the address is empty");
         const bool is_number =
             std::ranges::all_of(text, [](char c) { return (c >= '0' && c <= '9') || c == '.'; });
-        if (is_number || text.find(':') != text.npos)
+        if (is_number || text.contains(':'))
             refuse(fmt::format("invalid IP address {}", in_quotes(text)),
                    "Write an IPv4 address with all four numbers, without leading zeros.");
     }

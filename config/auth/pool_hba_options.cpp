@@ -141,7 +141,7 @@ constexpr option_row option_rows[] = {
 
 bool is_option(std::string_view name)
 {
-    return std::ranges::find(option_rows, name, &option_row::name) != std::end(option_rows);
+    return std::ranges::contains(option_rows, name, &option_row::name);
 }
 
 }  // namespace

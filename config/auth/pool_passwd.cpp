@@ -49,7 +49,7 @@ void join_verifier(std::vector<secret>& fields)
     constexpr std::size_t parts = 3;
     if (fields.size() < 1 + parts) return;
     const auto first = fields[1].view();
-    if (!first.starts_with(scram_prefix) || first.find(':') != first.npos ||
+    if (!first.starts_with(scram_prefix) || first.contains(':') ||
         first.find('$', scram_prefix.size()) != first.npos ||
         fields[2].view().find('$') == std::string_view::npos)
         return;
@@ -94,7 +94,7 @@ private:
         if (trimmed(line).empty()) return;
         if (line.size() > line_bytes_max)
             return warn(number, "the line is too long and is ignored");
-        if (line.find('\0') != line.npos)
+        if (line.contains('\0'))
             return warn(number, "the line contains a zero byte and is ignored");
         auto fields = fields_of(line);
         join_verifier(fields);

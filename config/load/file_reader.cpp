@@ -152,9 +152,9 @@ std::string shown_line(std::string_view line)
 {
     const auto lower = lower_case(line);
     const auto first = line.substr(0, line.find_first_of(" \t=:"));
-    const bool may_be_secret = lower.find("passw") != lower.npos ||
-                               lower.find("authkey") != lower.npos || holds_secret(first, line) ||
-                               (line.find(':') != line.npos && !is_known(first));
+    const bool may_be_secret = lower.contains("passw") || lower.contains("authkey") ||
+                               holds_secret(first, line) ||
+                               (line.contains(':') && !is_known(first));
     return in_quotes(may_be_secret ? first : line);
 }
 

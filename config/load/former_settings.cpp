@@ -102,7 +102,7 @@ bool is_old_default(std::string_view functions)
     return std::ranges::all_of(split_list(functions, ','), [&](std::string_view each) {
         constexpr std::string_view schema = "pg_catalog.";
         if (each.starts_with(schema)) each.remove_prefix(schema.size());
-        return std::ranges::find(known, each) != known.end();
+        return std::ranges::contains(known, each);
     });
 }
 

@@ -303,7 +303,7 @@ diagnostic without_commands(diagnostic remark)
     }
     for_each_parameter([&](const section&, const parameter& row) {
         may_quote |= row.rights == rights::seen_by_administrators &&
-                     text.find(fmt::format("{} = ", row.name)) != std::string::npos;
+                     text.contains(fmt::format("{} = ", row.name));
     });
     if (!may_quote) return remark;
     return {remark.level, std::move(remark.file), remark.line,
@@ -326,7 +326,7 @@ void sort_by_place(std::vector<diagnostic>& remarks, const std::string& main_fil
 
 bool any_error(const std::vector<diagnostic>& diagnostics)
 {
-    return std::ranges::find(diagnostics, severity::error, &diagnostic::level) != diagnostics.end();
+    return std::ranges::contains(diagnostics, severity::error, &diagnostic::level);
 }
 
 config_file read_config_file(const std::string& path)

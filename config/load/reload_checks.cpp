@@ -38,7 +38,7 @@ bool has_stricter_server_tls(const settings& values)
 
 bool has_patroni_tls(const settings& values)
 {
-    return values.patroni_urls.text.find("https://") != std::string::npos;
+    return values.patroni_urls.text.contains("https://");
 }
 
 bool shows_certificate(const settings& values)

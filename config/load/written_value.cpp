@@ -58,7 +58,7 @@ std::string without(std::string_view text, char c)
 bool has_grouped_thousands(std::string_view text, char separator)
 {
     constexpr std::size_t group = 3;
-    if (text.find(separator) == text.npos) return false;
+    if (!text.contains(separator)) return false;
     auto rest = text;
     while (rest.size() > group && rest[rest.size() - group - 1] == separator) {
         if (rest.substr(rest.size() - group).find_first_not_of(digits) != rest.npos) return false;

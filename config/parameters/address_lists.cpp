@@ -51,7 +51,7 @@ std::optional<cidr_block> parse_cidr_block(std::string_view text)
 {
     const auto slash = text.find('/');
     const std::string address{text.substr(0, slash)};
-    const bool is_ipv6 = address.find(':') != address.npos;
+    const bool is_ipv6 = address.contains(':');
     in6_addr bytes{};
     if (::inet_pton(is_ipv6 ? AF_INET6 : AF_INET, address.c_str(), &bytes) != 1)
         return std::nullopt;

@@ -208,8 +208,7 @@ std::string_view plural_of(unit native)
 boost::system::result<value, problem> parse_value(const parameter& row, std::string_view name,
                                                   std::string_view text)
 {
-    if (text.find('\0') != std::string_view::npos)
-        return invalid(name, text, "A value cannot contain a zero byte.");
+    if (text.contains('\0')) return invalid(name, text, "A value cannot contain a zero byte.");
     switch (row.kind) {
     case kind::boolean: return parse_boolean(name, text);
     case kind::integer: return parse_integer(row, name, std::string(text));

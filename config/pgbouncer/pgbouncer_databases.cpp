@@ -128,7 +128,7 @@ pgbouncer_cluster choose_cluster(std::span<const pgbouncer_database> all,
         return search.finish();
     }
     for (const auto& each : all) {
-        if (std::ranges::find(wanted, each.name()) != wanted.end()) search.add(each);
+        if (std::ranges::contains(wanted, each.name())) search.add(each);
     }
     return search.finish();
 }

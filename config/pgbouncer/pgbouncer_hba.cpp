@@ -46,7 +46,7 @@ std::vector<std::string> hba_parts(std::string_view text, std::string_view separ
         if (c == '"') is_quoted = !is_quoted;
         if (!is_quoted && c == '#') break;
         // A list continues after a comma that is followed by a space.
-        if (is_quoted || separators.find(c) == separators.npos)
+        if (is_quoted || !separators.contains(c))
             parts.back() += c;
         else if (!parts.back().ends_with(','))
             parts.emplace_back();
@@ -59,7 +59,7 @@ bool is_hba_method(std::string_view field)
 {
     constexpr std::array<std::string_view, 9> methods{
         "trust", "reject", "md5", "password", "scram-sha-256", "peer", "cert", "ldap", "pam"};
-    return std::ranges::find(methods, field) != methods.end();
+    return std::ranges::contains(methods, field);
 }
 
 /// Returns true if PgBouncer can match clients against this address. `next` may be its netmask.
@@ -199,7 +199,7 @@ private:
     {
         const auto named = hba_parts(field, ",");
         const auto has = [&named](const std::string& name) {
-            return std::ranges::find(named, name) != named.end();
+            return std::ranges::contains(named, name);
         };
         std::vector<std::string> kept;
         for (const auto& each : users_) {
@@ -225,7 +225,7 @@ private:
     {
         auto fields = hba_parts(line, " \t");
         if (fields.empty()) return std::string{line};
-        if (line.find('@') != line.npos)
+        if (line.contains('@'))
             conversion_.warn(place, "the line may refer to another file, which is not copied",
                              "Copy that file to the directory of pool_hba.conf.");
         std::size_t at = 3;

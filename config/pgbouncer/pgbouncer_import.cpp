@@ -126,8 +126,7 @@ private:
         for (const auto& [name, value] : *options) {
             // A non-ASCII space does not end a value, so a following user= or dbname= would be
             // lost.
-            const auto text =
-                name == "password" && value.find('=') == value.npos ? name : name + value;
+            const auto text = name == "password" && !value.contains('=') ? name : name + value;
             const auto odd = name.ends_with("_query") ? std::nullopt : find_odd_character(text);
             if (odd && odd->is_blank)
                 return conversion_.fail(
@@ -243,7 +242,7 @@ private:
     pgbouncer_cluster chosen_cluster()
     {
         for (const auto& each : options_.databases) {
-            if (std::ranges::find(databases_, each, &pgbouncer_database::name) == databases_.end())
+            if (!std::ranges::contains(databases_, each, &pgbouncer_database::name))
                 conversion_.fail(
                     {{}, {}, {}, path_, 0},
                     fmt::format("database {} is not defined in the file", in_quotes(each)));

@@ -161,7 +161,7 @@ private:
     {
         return std::ranges::any_of(std::array{"stats_users", "admin_users"}, [&](const char* list) {
             const auto names = split_list(conversion_.value(list), ',');
-            return std::ranges::find(names, user) != names.end();
+            return std::ranges::contains(names, user);
         });
     }
 
@@ -229,8 +229,7 @@ user_lookup lookup_of(const pgbouncer_conversion& conversion, const pgbouncer_da
     user_lookup found{value("auth_user"), value("auth_query"), value("auth_dbname")};
     if (found.user.empty()) return {};
     const auto query = lower_case(found.query);
-    const bool reads_roles =
-        query.find("pg_authid") != query.npos || query.find("pg_shadow") != query.npos;
+    const bool reads_roles = query.contains("pg_authid") || query.contains("pg_shadow");
     if (found.database.empty() && !reads_roles) found.database = database.server_dbname();
     return found;
 }

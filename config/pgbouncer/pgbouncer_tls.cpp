@@ -42,7 +42,7 @@ bool is_cipher_alias(std::string_view ciphers)
 {
     constexpr std::array<std::string_view, 8> words{"default",  "secure", "compat", "legacy",
                                                     "insecure", "all",    "normal", "fast"};
-    return ciphers.empty() || std::ranges::find(words, lower_case(ciphers)) != words.end();
+    return ciphers.empty() || std::ranges::contains(words, lower_case(ciphers));
 }
 
 class tls_converter {

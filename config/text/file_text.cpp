@@ -78,7 +78,7 @@ file_text::file_text(std::string_view bytes)
 {
     if (refusal_) rest_ = {};
     rest_ = without_bom(rest_);
-    if (rest_.find('\n') == rest_.npos && rest_.find('\r') != rest_.npos) line_end_ = '\r';
+    if (!rest_.contains('\n') && rest_.contains('\r')) line_end_ = '\r';
     // DOS editors end a file with Ctrl-Z.
     constexpr char text_end = '\x1a';
     if (rest_.size() > 1 && rest_.back() == text_end && rest_[rest_.size() - 2] == line_end_)

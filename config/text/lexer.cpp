@@ -96,8 +96,7 @@ std::size_t lexer::unquoted_length() const
 {
     constexpr std::string_view marks = "-.:/";
     auto i = at_;
-    while (is_letter(at(i)) || is_digit(at(i)) ||
-           (i < text_.size() && marks.find(text_[i]) != std::string_view::npos))
+    while (is_letter(at(i)) || is_digit(at(i)) || (i < text_.size() && marks.contains(text_[i])))
         ++i;
     return i - at_;
 }

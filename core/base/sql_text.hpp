@@ -12,7 +12,7 @@ namespace pgtorii {
 /// `is_always_escaped`, it has the prefix E only if it has a backslash.
 inline std::string quote_literal(std::string_view value, bool is_always_escaped = true)
 {
-    const bool is_escaped = is_always_escaped || value.find('\\') != std::string_view::npos;
+    const bool is_escaped = is_always_escaped || value.contains('\\');
     std::string quoted = is_escaped ? "E'" : "'";
     for (const char each : value) {
         if (each == '\'' || each == '\\') quoted.push_back(each);

@@ -103,7 +103,7 @@ void pending_writes::add(table_versions::pointer written)
 
 void pending_writes::suspend(table_versions::pointer version)
 {
-    if (std::ranges::find(written_, version, &write::version) == written_.end())
+    if (!std::ranges::contains(written_, version, &write::version))
         written_.push_back({std::move(version), true});
 }
 
@@ -141,7 +141,7 @@ void pending_writes::note_announced(shared_results& memcached, std::vector<std::
 bool pending_writes::is_announced(const std::string& table) const
 {
     return std::ranges::any_of(announced_, [&table](const announcement& each) {
-        return std::ranges::find(each.tables, table) != each.tables.end();
+        return std::ranges::contains(each.tables, table);
     });
 }
 

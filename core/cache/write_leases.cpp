@@ -85,7 +85,7 @@ void write_leases::check_listing(const std::string& generation,
                                  const memcached_response::values& found)
 {
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
-    if (!list || list->find(own_name_) == std::string::npos) is_listed_ = false;
+    if (!list || !list->contains(own_name_)) is_listed_ = false;
 }
 
 std::string write_leases::items(const std::string& generation) const
@@ -126,7 +126,7 @@ write_leases::write_status write_leases::judge(const std::string& generation,
         const auto* const lease = value_of(found, item_name(generation, 'l', process));
         if (!lease)
             status.expired_processes += process;
-        else if (*lease == any_table || lease->find(table) != std::string::npos)
+        else if (*lease == any_table || lease->contains(table))
             status.is_written = true;
     }
     // If no lease has expired, the nonzero count cannot come from a dead process.

@@ -18,7 +18,7 @@ protocol::startup_parameters with_client_address(protocol::startup_parameters pa
         parameters, [key](const auto& each) { return lower_case(each.first) >= key; });
     if (position == parameters.end() || lower_case(position->first) != key)
         position = parameters.emplace(position, key, "");
-    const bool is_ipv6 = host.find(':') != std::string_view::npos;
+    const bool is_ipv6 = host.contains(':');
     const auto address = port == 0 ? fmt::format(" - {}", host)
                          : is_ipv6 ? fmt::format(" - [{}]:{}", host, port)
                                    : fmt::format(" - {}:{}", host, port);

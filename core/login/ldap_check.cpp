@@ -24,7 +24,7 @@ std::string escaped(std::string_view text, std::string_view special)
 {
     std::string made;
     for (const char c : text) {
-        if (special.find(c) == special.npos)
+        if (!special.contains(c))
             made += c;
         else
             made += fmt::format("\\{:02x}", static_cast<unsigned char>(c));

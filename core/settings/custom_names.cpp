@@ -29,7 +29,7 @@ bool is_plain(std::string_view name)
 
 bool is_custom(std::string_view name)
 {
-    return name.find('.') != std::string_view::npos;
+    return name.contains('.');
 }
 
 /// System relations have no user-defined policies or views.

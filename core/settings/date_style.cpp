@@ -24,7 +24,7 @@ date_style read_date_style(std::string_view value)
     bool implies_dmy = false;
     for (const auto& word : split_identifiers(lower_case(value))) {
         const auto is_any_of = [&word](std::initializer_list<std::string_view> names) {
-            return std::ranges::find(names, word) != names.end();
+            return std::ranges::contains(names, word);
         };
         if (is_any_of({"iso", "sql", "german"}) || word.starts_with("postgres")) {
             style.output = word.starts_with("postgres") ? "postgres" : word;

@@ -12,7 +12,7 @@ namespace {
 
 bool has_custom_name(const session_settings::setting& setting)
 {
-    return setting.name.find('.') != std::string::npos;
+    return setting.name.contains('.');
 }
 
 /// Hashes a session's recorded settings. Leaves out the values of custom settings, which often
@@ -55,7 +55,7 @@ void listed_settings::remember(const session_settings::link_settings_ptr& record
 {
     constexpr std::size_t list_bytes_max = 1024;
     const auto is_listed_custom = [list](const session_settings::setting& each) {
-        return has_custom_name(each) && list.find(each.name) != std::string_view::npos;
+        return has_custom_name(each) && list.contains(each.name);
     };
     if (values.empty() || list.size() > list_bytes_max ||
         (recorded && std::ranges::any_of(*recorded, is_listed_custom)))

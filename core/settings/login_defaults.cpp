@@ -37,7 +37,7 @@ bool is_in_startup_message(std::string_view packet, const std::string& name)
 {
     const auto options = ' ' + lower_case(protocol::startup_value(packet, "options").value_or(""));
     const auto is_option = [&](const char* prefix) {
-        return options.find(prefix + name + '=') != std::string::npos;
+        return options.contains(prefix + name + '=');
     };
     return is_option(" -c ") || is_option(" -c") || is_option(" --") ||
            std::ranges::any_of(protocol::startup_settings(packet), [&name](const auto& each) {
@@ -124,7 +124,7 @@ restoration restore_defaults(std::string_view packet, const login_defaults& want
             is_in_startup_message(packet, name))
             continue;
         const auto value = value_without_default(name, wanted, found);
-        if (!value && (!allows_empty || name.find('.') == std::string::npos))
+        if (!value && (!allows_empty || !name.contains('.')))
             return failed_for(name, fmt::format("Parameter \"{}\" had no default at login.", name));
         restored.emplace(name, value.value_or(""));
     }

@@ -76,7 +76,7 @@ void session_settings::note_change(setting_change kind, const std::string& name,
                           (kind == setting_change::set && routing::is_transaction_setting(name));
     if (is_local && !in_transaction) return;
     if (!text || text->size() > text_bytes_max) {
-        if (is_local && (!text || name.find('.') != std::string::npos))
+        if (is_local && (!text || name.contains('.')))
             is_overfull_ = true;
         else
             is_certain_ = false;

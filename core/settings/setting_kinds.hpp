@@ -16,7 +16,7 @@ inline bool affects_parsing(std::string_view name)
         "client_encoding", "xmloption",     "standard_conforming_strings",
         "backslash_quote", "array_nulls",   "transform_null_equals",
         "lc_monetary",     "lc_time"};
-    return std::ranges::find(names, name) != names.end();
+    return std::ranges::contains(names, name);
 }
 
 /// Returns true for settings that change the current user, and so the right to change others.

@@ -24,15 +24,14 @@ setting_list list_of(const session_settings::link_settings_ptr& settings)
 
 bool has_setting(setting_list settings, std::string_view name)
 {
-    return std::ranges::find(settings, name, &recorded_setting::name) != settings.end();
+    return std::ranges::contains(settings, name, &recorded_setting::name);
 }
 
 /// Whether the setting's value may become a constant in a cached plan: a custom setting through an
 /// IMMUTABLE function, the time zone and the date style through a literal.
 bool may_be_in_plans(const recorded_setting& each)
 {
-    return each.name.find('.') != std::string::npos || each.name == "timezone" ||
-           each.name == "datestyle";
+    return each.name.contains('.') || each.name == "timezone" || each.name == "datestyle";
 }
 
 /// Whether this is SET SESSION CHARACTERISTICS or a default_transaction_* setting. The two
@@ -60,7 +59,7 @@ bool are_values_evident(setting_list settings)
     const bool has_escapes = has_setting(settings, "standard_conforming_strings");
     return std::ranges::none_of(settings, [&](const recorded_setting& each) {
         return each.name == "*" || (has_encoding && !is_ascii_sql(each.sql)) ||
-               (has_escapes && each.sql.find('\\') != std::string::npos);
+               (has_escapes && each.sql.contains('\\'));
     });
 }
 
@@ -68,7 +67,7 @@ bool are_values_evident(setting_list settings)
 bool is_independent(const recorded_setting& each)
 {
     return each.name != "session_authorization" && each.name != text_search_setting &&
-           is_ascii_sql(each.name) && each.name.find('"') == std::string::npos;
+           is_ascii_sql(each.name) && !each.name.contains('"');
 }
 
 /// Pairs each setting with the SET ROLE under which it was made. The role is empty if any role may

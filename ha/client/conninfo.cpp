@@ -19,8 +19,7 @@ std::string_view take_setting(std::string_view& rest)
     const bool is_quoted = at < rest.size() && rest[at] == '\'';
     if (is_quoted) ++at;
     for (; at < rest.size(); ++at) {
-        if (is_quoted ? rest[at] == '\'' : conninfo_blanks.find(rest[at]) != std::string_view::npos)
-            break;
+        if (is_quoted ? rest[at] == '\'' : conninfo_blanks.contains(rest[at])) break;
         if (rest[at] == '\\') ++at;
     }
     at = std::min(at + (is_quoted ? 1 : 0), rest.size());

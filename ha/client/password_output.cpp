@@ -15,7 +15,7 @@ password_output parse_password_output(std::string_view text, std::chrono::second
     auto password = text.substr(0, line_end);
     if (password.ends_with('\r')) password.remove_suffix(1);
     if (password.empty()) return {.failure = "the first line of its output is empty"};
-    if (password.find('\0') != password.npos) return {.failure = "its output contains a zero byte"};
+    if (password.contains('\0')) return {.failure = "its output contains a zero byte"};
     auto lifetime = default_lifetime;
     if (line_end != text.npos) {
         const auto seconds = number_from<std::uint64_t>(text.substr(line_end + 1), 10);

@@ -24,7 +24,7 @@ public:
     void put(Number value)
     {
         if constexpr (std::is_enum_v<Number>) {
-            put(static_cast<std::underlying_type_t<Number>>(value));
+            put(std::to_underlying(value));
         } else if constexpr (std::is_same_v<Number, bool>) {
             put(static_cast<std::uint8_t>(value));
         } else {
@@ -95,7 +95,7 @@ public:
     Enum enumerator(std::string_view name, Enum last)
     {
         const auto value = number<std::underlying_type_t<Enum>>(name);
-        if (value > static_cast<std::underlying_type_t<Enum>>(last)) fail(name);
+        if (value > std::to_underlying(last)) fail(name);
         return cause_.empty() ? static_cast<Enum>(value) : Enum{};
     }
     int bounded_int(std::string_view name, int minimum, int maximum)

@@ -286,8 +286,7 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
                 reason = fmt::format("Node {} has newer data, which will be lost.", newest.id());
             return {.node = each->id(), .reason = reason};
         }
-        if (reasons.find(reason) == std::string::npos)
-            reasons += (reasons.empty() ? "" : " ") + reason;
+        if (!reasons.contains(reason)) reasons += (reasons.empty() ? "" : " ") + reason;
     }
     for (const auto* each : standbys) {
         if (is_position_known(*each) || !each->facts.may_have_more_wal) continue;

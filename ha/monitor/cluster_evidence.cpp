@@ -27,7 +27,7 @@ void cluster_state::note_start(record& node)
     const auto& start_time = node.facts.start_time;
     if (start_time.empty() || node.is_several || (!known.empty() && known.back() == start_time))
         return;
-    node.is_several = std::ranges::find(known, start_time) != known.end();
+    node.is_several = std::ranges::contains(known, start_time);
     if (node.is_several) tell(cluster_event::kind::several_found, node);
     if (known.size() == remembered_max) known.erase(known.begin());
     known.push_back(start_time);

@@ -79,7 +79,7 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
     const auto addresses = co_await resolver->resolve(clock::now() + patroni_request_timeout);
     if (!addresses) co_return fail(addresses.error().message());
 
-    const bool is_ipv6 = url->host.find(':') != std::string::npos;
+    const bool is_ipv6 = url->host.contains(':');
     request.set(http::field::host,
                 fmt::format("{}:{}", is_ipv6 ? "[" + url->host + "]" : url->host, url->port));
     request.keep_alive(false);

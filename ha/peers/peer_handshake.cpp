@@ -262,7 +262,7 @@ bool peer_handshake::accepts_ids(std::string_view ids)
     } else if (peer_ == self_) {
         refuse(refusal::duplicate_node_id,
                fmt::format("remote node has the same pgpool_node_id {} as this node", peer_));
-    } else if (std::ranges::find(members_, peer_) == members_.end()) {
+    } else if (!std::ranges::contains(members_, peer_)) {
         refuse(
             refusal::unknown_node_id,
             fmt::format("remote node has pgpool_node_id {}, which is not configured on this node",

@@ -35,7 +35,7 @@ standby_names parse_standby_names(std::string_view setting)
             word += setting[++i];
         } else if (c == '"') {
             is_quoted = !is_quoted;
-        } else if (is_quoted || separators.find(c) == std::string_view::npos) {
+        } else if (is_quoted || !separators.contains(c)) {
             word += c;
         } else {
             end_word();

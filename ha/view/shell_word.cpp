@@ -9,7 +9,7 @@ bool is_plain(char c)
 {
     constexpr std::string_view others = "._:/-";
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           others.find(c) != std::string_view::npos;
+           others.contains(c);
 }
 
 }  // namespace

@@ -49,7 +49,7 @@ std::string_view name_of_program(std::string_view path)
 
 bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words)
 {
-    return std::ranges::find(words, word) != words.end();
+    return std::ranges::contains(words, word);
 }
 
 /// Strips a leading sudo and its harmless options.
@@ -107,7 +107,7 @@ std::string shell_text(std::string_view command, std::string_view directory,
 
 bool address_config::has_lifetime() const
 {
-    return up_command.find(lifetime_mark) != std::string::npos;
+    return up_command.contains(lifetime_mark);
 }
 
 std::optional<interface_binding> binding_from(std::string_view command,

@@ -464,8 +464,7 @@ void address_plan::run(job purpose, std::string command)
 
 bool address_plan::is_running(job purpose) const
 {
-    return std::ranges::find(running_, purpose, &std::pair<std::uint64_t, job>::second) !=
-           running_.end();
+    return std::ranges::contains(running_, purpose, &std::pair<std::uint64_t, job>::second);
 }
 
 /// Returns true if `due` is in the future, and schedules a wake-up for that time.

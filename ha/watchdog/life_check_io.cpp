@@ -166,8 +166,7 @@ awaitable<void> life_check::ask(const watchdog_node_config* node)
         if (sends_header) connection.set_preamble(protocol::local_proxy_header);
         const auto answer = co_await connection.ask(settings->wd_lifecheck_query);
         static_cast<void>(answer);
-        const bool lacks_header =
-            connection.cause().find(protocol::proxy_header_required) != std::string::npos;
+        const bool lacks_header = connection.cause().contains(protocol::proxy_header_required);
         if (!lacks_header || !needs_header) cause = connection.cause();
         if (!sends_header) needs_header = lacks_header;
         if (cause.empty() || !needs_header || clock::now() >= until) break;

@@ -1,4 +1,4 @@
-// The functions that Debian 12's static libstdc++ and libgcc call, and that glibc 2.34 lacks.
+// The functions that glibc 2.34 lacks, and that libstdc++ and libgcc call if built on Debian 12.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -20,16 +20,16 @@ struct search {
     void* unwind_table;
 };
 
-static int search_object(struct dl_phdr_info* object, size_t size, void* data)
+static int search_object(struct dl_phdr_info* object, size_t, void* data)
 {
-    (void)size;
     struct search* search = data;
-    int is_found = 0;
-    search->unwind_table = NULL;
+    bool is_found = false;
+    search->unwind_table = nullptr;
     for (int i = 0; i < object->dlpi_phnum; ++i) {
         const ElfW(Phdr)* segment = &object->dlpi_phdr[i];
         const uintptr_t start = object->dlpi_addr + segment->p_vaddr;
-        if (segment->p_type == PT_LOAD && search->address - start < segment->p_memsz) is_found = 1;
+        if (segment->p_type == PT_LOAD && search->address - start < segment->p_memsz)
+            is_found = true;
         if (segment->p_type == PT_GNU_EH_FRAME) search->unwind_table = (void*)start;
     }
     return is_found;
@@ -39,7 +39,7 @@ static int search_object(struct dl_phdr_info* object, size_t size, void* data)
 int _dl_find_object(void* address, struct dl_find_object* result)
 {
     struct search search = {.address = (uintptr_t)address};
-    if (dl_iterate_phdr(search_object, &search) == 0 || search.unwind_table == NULL) return -1;
+    if (dl_iterate_phdr(search_object, &search) == 0 || search.unwind_table == nullptr) return -1;
     *result = (struct dl_find_object){.dlfo_eh_frame = search.unwind_table};
     return 0;
 }

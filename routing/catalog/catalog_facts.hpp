@@ -21,7 +21,7 @@ inline std::string tree_name(std::uint32_t root)
 
 inline bool is_tree_name(std::string_view table)
 {
-    return table.find('.') == std::string_view::npos;
+    return !table.contains('.');
 }
 
 /// What the catalog says of the names in one text, in one namespace: a database with the user, role

@@ -49,7 +49,7 @@ void add_column_types(std::string_view list, std::vector<oid>& types, code_summa
     for (const auto each : oids_in(list)) {
         if (each < first_user_oid)
             code.add_type(each);
-        else if (std::ranges::find(types, each) == types.end())
+        else if (!std::ranges::contains(types, each))
             types.push_back(each);
     }
 }
@@ -163,7 +163,7 @@ void add_set_clause(std::string_view clause, function_entry& out)
         out.search_path = clause.substr(sign + 1);
     } else if (is_namespace_setting(name)) {
         out.code.effects |= effect::unknown;
-    } else if (name.find('.') != std::string::npos && !name.starts_with("plpgsql.")) {
+    } else if (name.contains('.') && !name.starts_with("plpgsql.")) {
         const auto before = out.code.effects;
         out.code.add_setting(name, true);
         out.code.effects = before;

@@ -98,7 +98,7 @@ void code_summary::add_setting(std::string_view name, bool is_local)
     // After a change of search_path, the role or an unknown setting, the names in the rest of the
     // code may resolve to something else.
     if (name.empty() || is_namespace_setting(name)) effects |= effect::unknown;
-    if (!name.empty() && name.find('.') == std::string_view::npos) return;
+    if (!name.empty() && !name.contains('.')) return;
     if (is_checkable_setting(name))
         custom_settings.emplace_back(name);
     else if (!is_local)

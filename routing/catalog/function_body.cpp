@@ -80,15 +80,13 @@ void add_body_statement(const statement_facts& statement, code_summary& into)
 /// Returns true if standard_conforming_strings decides where a string ends.
 bool has_ambiguous_string(std::string_view source)
 {
-    if (source.find("\\'") == std::string_view::npos) return false;
+    if (!source.contains("\\'")) return false;
     lexer tokens{source};
     for (auto each = tokens.next(); each.kind != token_kind::end; each = tokens.next()) {
         const auto at = static_cast<std::size_t>(each.text.data() - source.data());
         const bool has_escapes =
             at > 1 && lower_case(source[at - 1]) == 'e' && !is_word_part(source[at - 2]);
-        if (each.text.starts_with('\'') && !has_escapes &&
-            each.text.find("\\'") != std::string_view::npos)
-            return true;
+        if (each.text.starts_with('\'') && !has_escapes && each.text.contains("\\'")) return true;
     }
     return false;
 }

@@ -55,7 +55,7 @@ bool name_scope::may_create_temporary() const
 {
     for (const auto& each : derived(setting, user).schemas) {
         if (is_temp_schema(each)) return true;
-        if (std::ranges::find(schemas, each) != schemas.end()) break;
+        if (std::ranges::contains(schemas, each)) break;
     }
     return false;
 }

@@ -310,7 +310,7 @@ void code_walk::visit_function(const object_visit& visit)
     for (const auto each : function->code.functions) reach(visit.kind, each, inner);
     for (const auto each : function->code.types)
         reach(entry_kind::type, each, inner, table_event::insert);
-    if (function->search_path && function->search_path->find("$user") == std::string::npos)
+    if (function->search_path && !function->search_path->contains("$user"))
         inner.is_deferred = false;
     add_code(function->code, with_scope(inner, function->search_path, function->user));
 }

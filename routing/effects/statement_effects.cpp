@@ -44,7 +44,7 @@ bool may_name_user_objects(const statement_facts& facts)
 bool has_any(const std::vector<std::string>& names, std::initializer_list<std::string_view> wanted)
 {
     return std::ranges::any_of(names, [wanted](std::string_view each) {
-        return std::ranges::find(wanted, each.substr(each.rfind('.') + 1)) != wanted.end();
+        return std::ranges::contains(wanted, each.substr(each.rfind('.') + 1));
     });
 }
 

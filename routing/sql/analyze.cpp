@@ -283,7 +283,7 @@ std::optional<query_facts> analyzer::analyze_condensed(std::string_view sql)
 {
     constexpr std::size_t statement_count_max = 5000;
     constexpr std::size_t batch_bytes_max = 32UL * 1024;  // that are parsed
-    if (sql.find('\0') != std::string_view::npos) return std::nullopt;
+    if (sql.contains('\0')) return std::nullopt;
     const auto parts = condense(sql, 2UL * limits_.bytes_max);
     if (parts.empty() || parts.size() > statement_count_max) return std::nullopt;
     const bool is_batch = parts.size() > 1;

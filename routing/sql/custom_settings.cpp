@@ -50,7 +50,7 @@ bool gives_custom(lexer& tokens)
 {
     if (tokens.next().text != "(" || is_local_call(tokens)) return false;
     const auto name = tokens.next();
-    return name.kind != token_kind::string || name.text.find('.') != std::string_view::npos;
+    return name.kind != token_kind::string || name.text.contains('.');
 }
 
 bool sets_custom(std::string_view code, int depth)
@@ -97,7 +97,7 @@ void add_hint(const std::string& name, bool is_whole, bool lasts, setting_hints&
 {
     if (is_whole && is_checkable_setting(name))
         into.names.push_back(name);
-    else if (!is_whole || name.find('.') != std::string::npos)
+    else if (!is_whole || name.contains('.'))
         into.has_computed_name |= lasts;
 }
 
@@ -190,7 +190,7 @@ void scan_hints(std::string_view code, int depth, bool may_start, setting_hints&
 bool is_checkable_setting(std::string_view name)
 {
     constexpr std::size_t name_bytes_max = 200;
-    return name.find('.') != std::string_view::npos && name.size() <= name_bytes_max &&
+    return name.contains('.') && name.size() <= name_bytes_max &&
            std::ranges::all_of(name,
                                [](char c) { return c == '.' || (is_word_part(c) && !is_high(c)); });
 }

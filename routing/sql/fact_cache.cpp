@@ -122,7 +122,7 @@ bool fact_cache::holds_for_literal_key(std::string_view sql, const query_facts& 
     // The analysis of SELECT INTO and of CALL looks into strings.
     const auto& first = facts.first();
     if (facts.depends_on_literals || first.has_into || first.keeps_custom_setting) return false;
-    if (literal_key_.find(mark_list) == std::string::npos) return true;
+    if (!literal_key_.contains(mark_list)) return true;
     // No other list may take the text over a bound of the parser.
     return outline(sql, bounds_).height < bounds_.height_max / 2 &&
            outline(literal_key_, bounds_).tokens + list_tokens_max <

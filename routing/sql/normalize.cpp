@@ -19,7 +19,7 @@ bool is_word(const token& found, std::string_view word)
 std::uint64_t highest_parameter(std::string_view sql)
 {
     std::uint32_t highest = 0;
-    if (sql.find('$') == std::string_view::npos) return highest;
+    if (!sql.contains('$')) return highest;
     lexer tokens{sql};
     for (auto next = tokens.next(); next.kind != token_kind::end; next = tokens.next()) {
         if (next.kind != token_kind::parameter) continue;

@@ -281,7 +281,7 @@ bool has_builtin(const std::vector<std::string>& names, name_span wanted)
     return std::ranges::any_of(names, [wanted](std::string_view name) {
         constexpr std::string_view schema = "pg_catalog.";
         if (name.starts_with(schema)) name.remove_prefix(schema.size());
-        return std::ranges::find(wanted, name) != wanted.end();
+        return std::ranges::contains(wanted, name);
     });
 }
 

@@ -166,8 +166,7 @@ std::optional<assignment> assignment_of(const set_config_call& call,
     // With pg_temp in the path, a plain CREATE TABLE may create a temporary table.
     const bool names_temp =
         parsed.name == "search_path" && lower_case(text).find("pg_temp") != std::string::npos;
-    if (!is_assignable(parsed.name) || names_temp || text.find('\0') != std::string_view::npos)
-        return std::nullopt;
+    if (!is_assignable(parsed.name) || names_temp || text.contains('\0')) return std::nullopt;
     parsed.sql = sql_of_assignment(parsed.name, value->bytes, *is_local);
     if (parsed.name == "datestyle") parsed.date_style = value->bytes.value_or("default");
     if (!*is_local) parsed.change = value->bytes ? setting_change::set : setting_change::reset;
@@ -198,8 +197,7 @@ bool has_escape_string(std::string_view sql)
         const std::string_view before{sql.begin(), each.text.begin()};
         const bool has_prefix =
             is_word_start(each.text.front()) || before.ends_with('E') || before.ends_with('e');
-        if (before.ends_with('&') || (has_prefix && each.text.find('\\') != std::string_view::npos))
-            return true;
+        if (before.ends_with('&') || (has_prefix && each.text.contains('\\'))) return true;
     }
     return false;
 }
@@ -309,7 +307,7 @@ computed_names computed_custom_names(std::span<const set_config_call> calls,
         found.are_all = found.are_all && names;
         if (!names) continue;
         for (auto& each : *names) {
-            if (each.find('.') != std::string::npos) found.names.push_back(std::move(each));
+            if (each.contains('.')) found.names.push_back(std::move(each));
         }
     }
     return found;

@@ -183,7 +183,7 @@ text_outline outline(std::string_view sql, const analyze_limits& limits)
     found.has_comment = tokens.has_comment();
     found.height = height.total();
     found.tokens = count;
-    found.is_closed = found.is_closed && sql.find('\0') == std::string_view::npos;
+    found.is_closed = found.is_closed && !sql.contains('\0');
     found.is_single = found.is_closed && !is_multi;
     found.is_bounded = sql.size() <= limits.bytes_max && found.height <= limits.height_max;
     return found;

@@ -130,8 +130,8 @@ void statement_reader::classify_set(const tree_object& node)
     } else if (flag_in(node, "is_local")) {
         facts_.change = setting_change::set_local;
         // These choose the tenant whose rows are read: see rules::may_balance_after().
-        facts_.counts_as_write = facts_.name != "role" && facts_.name != "search_path" &&
-                                 facts_.name.find('.') == std::string::npos;
+        facts_.counts_as_write =
+            facts_.name != "role" && facts_.name != "search_path" && !facts_.name.contains('.');
     } else if (how == "VAR_RESET" || how == "VAR_SET_DEFAULT") {
         facts_.change = setting_change::reset;
     } else {

@@ -30,7 +30,7 @@ bool reads_builtin_setting(const tree_element& target)
            std::ranges::all_of(arguments, [](const tree_element& each) {
                const auto given = read_call_argument(each, {"text"});
                return given.what == set_config_call::argument::kind::constant &&
-                      given.text.find('.') == std::string::npos;
+                      !given.text.contains('.');
            });
 }
 
@@ -51,7 +51,7 @@ void statement_reader::add_set_config(const tree_object& node)
                 .is_local = read_call_argument(arguments.at(2).value_unsafe(), {"bool"})};
     }
     const auto& name = facts_.told_settings.emplace_back(lower_case(call.name.text));
-    const bool may_be_custom = name.empty() || name.find('.') != std::string::npos;
+    const bool may_be_custom = name.empty() || name.contains('.');
     facts_.calls_set_config = true;
     facts_.keeps_custom_setting |= may_be_custom && !is_local(call);
 }

@@ -98,7 +98,7 @@ constexpr auto utility_rows = [] {
 
 bool is_object(std::string_view type, std::initializer_list<std::string_view> wanted)
 {
-    return std::ranges::find(wanted, type.substr(type.find('_') + 1)) != wanted.end();
+    return std::ranges::contains(wanted, type.substr(type.find('_') + 1));
 }
 
 bool is_relation_object(std::string_view type)

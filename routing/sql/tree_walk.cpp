@@ -159,8 +159,7 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
     } else if (key == "SQLValueFunction" || key == "RangeTableSample") {
         facts_.tells_moment = true;
         if (std::string_view op; value["op"].get(op) == simdjson::SUCCESS)
-            facts_.reads_transaction_time |=
-                op.ends_with("DATE") || op.find("TIME") != std::string_view::npos;
+            facts_.reads_transaction_time |= op.ends_with("DATE") || op.contains("TIME");
     } else if (key == "SetToDefault") {
         facts_.uses_defaults = true;
     } else if (key == "LockingClause") {
@@ -229,7 +228,7 @@ void statement_reader::add_string(std::string_view text)
 /// Returns "schema.name", or "name".
 std::string statement_reader::note_name(std::string_view schema, std::string_view name)
 {
-    if (schema.find('.') != std::string_view::npos || name.find('.') != std::string_view::npos)
+    if (schema.contains('.') || name.contains('.'))
         facts_.dotted_names.emplace_back(joined(schema, name), schema);
     return joined(schema, name);
 }

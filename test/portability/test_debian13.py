@@ -1,4 +1,4 @@
-"""A clone of the last commit in a clean Debian 13: ./quickstart, and a build by g++."""
+"""A clone of the last commit in a clean Debian 13: ./quickstart, and the tests with its libraries."""
 
 import functools
 import os
@@ -18,6 +18,7 @@ MAIN_MODULES = [each.removeprefix("test_") for each in (
 def debian_13() -> CleanRoot:
     root = CleanRoot("trixie")
     clone(root.path / "src")
+    root.install_toolchain()
     (root.path / "ccache").mkdir()
     root.ccache = call("ccache", "--get-config", "cache_dir").strip()
     return root
@@ -42,15 +43,14 @@ def test_quickstart_serves_psql():
     assert harness.wait_for_end(process) == 128 + signal.SIGTERM
 
 
-def test_a_build_by_gcc_passes_the_unit_tests_and_the_main_cluster_tests():
+def test_the_unit_tests_and_the_main_cluster_tests_pass():
     output = debian_13().run("bash", "-ec", f"""
         cd /src
         source test/packages.sh
-        install_packages build demo unit test gcc
-        cmake --preset gcc
-        cmake --build --preset gcc -j {os.cpu_count()}
-        ctest --test-dir build/gcc --output-on-failure -j {os.cpu_count()} \
+        install_packages build demo unit test full
+        cmake --preset release
+        cmake --build --preset release -j {os.cpu_count()}
+        ctest --test-dir build/release --output-on-failure -j {os.cpu_count()} \
             -R '_unit_|_cluster_({"|".join(MAIN_MODULES)})$'
     """)
-    assert "CXX compiler identification is GNU" in output
     assert output.count(" Passed ") == 7 + len(MAIN_MODULES), output[-5000:]

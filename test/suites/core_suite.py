@@ -33,7 +33,7 @@ class CoreSuite:
         with sources.atomic_directory(self._libraries) as unfinished:
             for name in ("refint.so", "autoinc.so"):
                 shutil.copy(self._installed / "lib" / name, unfinished)
-            subprocess.run(["clang-19", "-w", "-O1", "-fPIC", "-shared", "-fwrapv", "-I", headers,
+            subprocess.run(["gcc", "-std=gnu17", "-w", "-O1", "-fPIC", "-shared", "-fwrapv", "-I", headers,
                             "-o", unfinished / "regress.so", self._tests / "regress.c"], check=True)
 
     def run(self, port: int) -> Outcome:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import harness
 from gate import Gate
+from installation import micromamba_files
 
 BUILDS_IMAGE = os.environ.get("PGTORII_IMAGE") == "1"
 BUILD_SCRIPT = Path(__file__).parents[2] / "packaging/container/build"
@@ -44,9 +45,18 @@ class Builder:
         self.call("add", "--quiet", container, archive, "/")
         self.call("commit", "--quiet", "--rm", container, "base")
 
+    def _make_builder(self) -> str:
+        """Builds an image like `base` with micromamba, and returns its name."""
+        files = micromamba_files()
+        container = self.call("from", "localhost/base")
+        for target, source in files.items():
+            self.call("copy", "--quiet", container, source, f"/{target}")
+        self.call("commit", "--quiet", "--rm", container, "builder")
+        return "localhost/builder"
+
     def make_image(self, compiles: bool = False) -> None:
         """Builds the image `pgtorii` from the program under test or, with `compiles`, from the current commit."""
-        origin = [] if compiles else ["--from", Gate.program.parent]
+        origin = ["--builder", self._make_builder()] if compiles else ["--from", Gate.program.parent]
         subprocess.run([BUILD_SCRIPT, "--engine", "buildah", "--base", "localhost/base", *origin, "--", *self._storage,
                         "--isolation", "chroot"], check=True)
 

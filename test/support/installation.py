@@ -57,6 +57,15 @@ def clone(target: Path) -> None:
     call("git", "-c", "safe.directory=*", "clone", "-q", f"file://{ROOT}", target)
 
 
+def micromamba_files() -> dict[str, str]:
+    """Returns the files of this machine that another root needs to run micromamba, by their paths there."""
+    program = shutil.which("micromamba")
+    if not program:
+        raise Skip("GCC is fetched by micromamba, which is not installed")
+    return {"usr/local/bin/micromamba": program,
+            "etc/ssl/certs/ca-certificates.crt": "/etc/ssl/certs/ca-certificates.crt"}
+
+
 class Root:
     """A root directory. Its mounts are private to each command, so the directory can be removed at any time."""
 
@@ -125,6 +134,14 @@ class CleanRoot(Root):
         self.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n")  # packages must not start their services
         (self.path / "usr/sbin/policy-rc.d").chmod(0o755)
         self.run("apt-get", "update", "-q")
+
+    def install_toolchain(self) -> None:
+        """Installs GCC and CMake as the manual describes, and puts them in PATH."""
+        for target, source in micromamba_files().items():
+            (self.path / target).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(source, self.path / target)
+        shutil.copy(ROOT / "packaging/install_toolchain", self.path / "tmp")
+        self.run("sh", "-c", "/tmp/install_toolchain /opt/toolchain && ln -s /opt/toolchain/bin/* /usr/local/bin")
 
     def install(self, package: Path) -> None:
         copy = self.path / "tmp" / package.name

@@ -6,11 +6,16 @@ from pathlib import Path
 
 import harness
 
+NODE_MAJOR_MIN = 26
+
 
 def install(packages: tuple[str, ...], seconds: int = 60) -> Path:
     """Returns a new directory in which a node program finds the packages. Raises Skip if they are not available."""
     if not shutil.which("node") or not shutil.which("npm"):
         raise harness.Skip("there is no node or no npm")
+    version = subprocess.run(["node", "--version"], capture_output=True, text=True, check=True).stdout.strip()
+    if int(version.lstrip("v").partition(".")[0]) < NODE_MAJOR_MIN:
+        raise harness.Skip(f"node has version {version}, but {NODE_MAJOR_MIN} or later is required")
     directory = harness.make_directory()
     try:
         fetched = subprocess.run(["npm", "install", "--no-audit", "--no-fund", "--no-save", "--ignore-scripts",

@@ -168,7 +168,7 @@ def test_installing(cluster):
     machine = AdminHost(cluster)
     for other in ("pool_hba.conf", ".pgpoolkey"):
         (machine.home / other).unlink()
-    _, configure, _, _ = blocks_of(ROOT / "docs/installing.md")
+    _, configure, _, _, _ = blocks_of(ROOT / "docs/installing.md")
     # The package and systemd make the service's directories.
     machine.run("mount -t tmpfs none /var/lib && mount -t tmpfs none /run && "
                 "install -d -o postgres /var/lib/pgtorii /run/pgtorii /run/postgresql")

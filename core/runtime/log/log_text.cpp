@@ -223,7 +223,7 @@ void append_entry(std::string& out, const line_prefix& prefix, line_prefix::mome
 std::vector<std::string> syslog_chunks(std::uint64_t sequence, std::string_view text)
 {
     while (text.ends_with('\n')) text.remove_suffix(1);
-    if (text.size() <= syslog_bytes_max && text.find('\n') == std::string_view::npos) {
+    if (text.size() <= syslog_bytes_max && !text.contains('\n')) {
         return {fmt::format("[{}] {}", sequence, text)};
     }
     std::vector<std::string> chunks;

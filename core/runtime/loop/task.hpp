@@ -97,11 +97,17 @@ public:
     /// The result of a root task that is done; rethrows what left it.
     Value take() { return frame_.promise().take(); }
 
-    bool await_ready() const noexcept { return false; }
-    std::coroutine_handle<> await_suspend(std::coroutine_handle<> caller) noexcept
+    /// Runs the task to its first wait by a plain call. A transfer from await_suspend() would grow
+    /// the stack with each task that ends without waiting, unless the compiler makes it a tail
+    /// call, which GCC does only from -O2 on, and not under sanitizers.
+    bool await_ready() const noexcept
+    {
+        frame_.resume();
+        return frame_.done();
+    }
+    void await_suspend(std::coroutine_handle<> caller) const noexcept
     {
         frame_.promise().continuation = caller;
-        return frame_;
     }
     Value await_resume() { return frame_.promise().take(); }
 

@@ -291,7 +291,7 @@ tls_context_ptr make_for_members(const config::settings& values, const std::stri
 
 bool uses_https_to_patroni(const config::settings& values)
 {
-    return values.patroni_urls.text.find("https://") != std::string::npos;
+    return values.patroni_urls.text.contains("https://");
 }
 
 tls_context_ptr make_for_patroni(const config::settings& values)
@@ -320,7 +320,7 @@ bool is_encrypted(const std::string& path)
 {
     std::ifstream file{path};
     const std::string text{std::istreambuf_iterator<char>{file}, {}};
-    return text.find("ENCRYPTED") != std::string::npos;
+    return text.contains("ENCRYPTED");
 }
 
 }  // namespace

@@ -75,7 +75,7 @@ std::string common_name_of(const X509_NAME* subject)
     const std::string name{reinterpret_cast<char*>(text), static_cast<std::size_t>(size)};
     OPENSSL_free(text);
     // Authorities and users may read such a name in different ways.
-    return name.find('\0') == std::string::npos ? name : std::string{};
+    return !name.contains('\0') ? name : std::string{};
 }
 
 std::string distinguished_name_of(const X509_NAME* subject)

@@ -172,9 +172,8 @@ void require_named_statements(const client& client, session_record& record, sess
     const auto add = [&](const std::string& name) {
         if (name.empty()) return;  // DEALLOCATE ALL; SQL cannot name the unnamed statement
         const auto known = statement_named(record, work, name);
-        const bool is_new =
-            known && !known->is_cut &&
-            std::ranges::find(needed, known->name, &prepared_statement::name) == needed.end();
+        const bool is_new = known && !known->is_cut &&
+                            !std::ranges::contains(needed, known->name, &prepared_statement::name);
         if (is_new) needed.push_back(as_parsed_now(client, record, known));
     };
     auto next = needed.size();

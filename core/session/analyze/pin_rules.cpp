@@ -21,9 +21,8 @@ namespace {
 bool may_end_pin(const routing::statement_facts& facts)
 {
     using routing::setting_change;
-    const bool unlocks = std::ranges::any_of(facts.functions, [](std::string_view name) {
-        return name.find("advisory_unlock") != std::string_view::npos;
-    });
+    const bool unlocks = std::ranges::any_of(
+        facts.functions, [](std::string_view name) { return name.contains("advisory_unlock"); });
     return unlocks || facts.calls_set_config || routing::is_set_by_select(facts) ||
            facts.change == setting_change::reset || facts.change == setting_change::reset_all ||
            (facts.kind == statement_kind::ddl && facts.relations.empty()) ||

@@ -251,8 +251,7 @@ void report_server_error(client& client, const protocol::pg_error& error)
 bool is_statement_error(std::string_view sqlstate)
 {
     constexpr std::array<std::string_view, 5> server_failure_classes{"08", "53", "57", "58", "XX"};
-    return std::ranges::find(server_failure_classes, sqlstate.substr(0, 2)) ==
-           server_failure_classes.end();
+    return !std::ranges::contains(server_failure_classes, sqlstate.substr(0, 2));
 }
 
 /// Returns true if a healthy server has rejected the replay of the session's state.

@@ -70,8 +70,8 @@ bool may_set_on_standby(session_state& session, routing::setting_change change,
         return session.cluster().roles.contains(
             {session.work().request.read_node, client.user(), client.catalog().generation, sql});
     }
-    return name.find('.') != std::string_view::npos || name == "search_path" ||
-           name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
+    return name.contains('.') || name == "search_path" || name == "statement_timeout" ||
+           name == "lock_timeout" || name == "work_mem";
 }
 
 void route_setting_to_standby(session_state& session, const request_framing& framing,

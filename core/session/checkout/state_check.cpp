@@ -121,7 +121,7 @@ std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
     if (!settings) return {};
     std::vector<std::string_view> names;
     for (const auto& each : *settings) {
-        if (each.name.find('.') != std::string::npos) names.emplace_back(each.name);
+        if (each.name.contains('.')) names.emplace_back(each.name);
     }
     return custom_settings::values_sql(names);
 }
@@ -178,7 +178,7 @@ bool has_visible_defaults(const client& client)
 {
     const auto defaults = client.cluster().links.defaults_of(*client.pool);
     return defaults && std::ranges::any_of(defaults->values, [](const auto& each) {
-               return each.first == "role" || each.first.find('.') != std::string::npos;
+               return each.first == "role" || each.first.contains('.');
            });
 }
 

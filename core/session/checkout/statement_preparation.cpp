@@ -42,7 +42,7 @@ const prepared_statement* find_changed_result_type(const session_work& work,
         const bool is_described = is_described_in_request(work, item);
         const bool is_own = item.statement->is_sql || item.statement->is_cut;
         if (entry->second.shape == 0 && (is_described || is_own)) continue;
-        const bool is_new = std::ranges::find(renewed, item.statement->id) != renewed.end();
+        const bool is_new = std::ranges::contains(renewed, item.statement->id);
         if (!is_described || !is_new) return item.statement.get();
     }
     return nullptr;
@@ -133,8 +133,8 @@ std::string recovery_for(session_state& session, server_connection& server)
         return {};
     const auto& first = facts->first();
     if (ends_transaction(first)) return "ROLLBACK AND CHAIN";
-    const bool has_savepoint = first.kind == statement_kind::rollback_to_savepoint &&
-                               first.name.find('"') == std::string::npos;
+    const bool has_savepoint =
+        first.kind == statement_kind::rollback_to_savepoint && !first.name.contains('"');
     return has_savepoint ? fmt::format(R"(ROLLBACK TO "{}")", first.name) : std::string{};
 }
 
@@ -283,7 +283,7 @@ task<bool> replay_and_describe(session_state& session, server_connection& server
                                                                   server, renewed, failed)) {
         // Another session may have prepared the statement before the table changed, so prepare it
         // again once before reporting an error.
-        const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();
+        const bool is_new = std::ranges::contains(renewed, wanted->id);
         renewed.push_back(wanted->id);
         if (is_new || wanted->is_sql || wanted->is_cut) {
             // Drivers that prepare again automatically also test the routine field.

@@ -258,7 +258,7 @@ public:
     bool avoids(int node) const
     {
         return rare_ && rare_->avoided_epoch == cluster_->view->epoch &&
-               std::ranges::find(rare_->avoided, node) != rare_->avoided.end();
+               std::ranges::contains(rare_->avoided, node);
     }
     /// Returns true if the control plane has found that the node rejects connections.
     bool rejects_connections(int node) const

@@ -74,7 +74,7 @@ void client::note_parameter(std::string_view name, std::string_view value)
     } else if (name == "client_encoding") {
         constexpr std::array<std::string_view, 7> unsafe{
             "SJIS", "BIG5", "GBK", "GB18030", "UHC", "JOHAB", "SHIFT_JIS_2004"};
-        text_rules.ascii_safe_encoding = std::ranges::find(unsafe, value) == unsafe.end();
+        text_rules.ascii_safe_encoding = !std::ranges::contains(unsafe, value);
     } else if (name == "application_name") {
         set_application_name(value);
     }

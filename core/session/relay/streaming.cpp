@@ -100,8 +100,7 @@ bool refuse_if_invalid(session_state& session, const server_connection& server,
     const auto& progress = session.work().progress;
     const bool is_in_copy = server.ledger.awaits_copy_data() || progress.is_query() ||
                             (progress.has_failed() && server.ledger.may_have_ignored_syncs());
-    const bool interrupts_copy =
-        is_in_copy && types_during_copy.find(header.type) == std::string_view::npos;
+    const bool interrupts_copy = is_in_copy && !types_during_copy.contains(header.type);
     if (!is_malformed && !interrupts_copy) return false;
     client.is_ending = true;
     if (session.checkout.has_partial_reply()) return true;

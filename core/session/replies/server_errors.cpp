@@ -99,12 +99,12 @@ void note_names_before_failure(session_state& session, const protocol::step& rep
     if (all.size() < 2) return;
     const auto text = lower_case(message);
     const auto is_named = [&text](const routing::assignment& each) {
-        return text.find(each.name) != std::string::npos;
+        return text.contains(each.name);
     };
     // The rejected value in the message distinguishes several set_config() calls for one setting.
     const auto value = fmt::format("'{}'", last_quoted(message).value_or(""));
     auto failed = std::ranges::find_if(all, [&](const routing::assignment& each) {
-        return is_named(each) && each.sql.find(value) != std::string::npos;
+        return is_named(each) && each.sql.contains(value);
     });
     if (failed == all.end()) failed = std::ranges::find_if(all, is_named);
     if (failed != all.end())

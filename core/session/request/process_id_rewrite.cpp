@@ -166,7 +166,7 @@ rewritten_statement rewrite_process_ids(std::string_view sql, const routing::pro
 std::optional<protocol::pg_error> signal_refusal(std::string_view message)
 {
     const auto contains = [message](std::string_view text) {
-        return message.find(fmt::format("pgtorii: {}", text)) != std::string_view::npos;
+        return message.contains(fmt::format("pgtorii: {}", text));
     };
     if (contains(ambiguous_id)) {
         return protocol::pg_error{

@@ -76,7 +76,7 @@ void standby_part::note_member(const std::string& table, table_names trees)
 void standby_part::add_members(table_names trees, std::vector<std::string>& tables) const
 {
     for (const auto& [tree, table] : members_) {
-        if (std::ranges::find(trees, tree) != trees.end()) tables.push_back(table);
+        if (std::ranges::contains(trees, tree)) tables.push_back(table);
     }
 }
 

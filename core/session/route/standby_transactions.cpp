@@ -215,9 +215,7 @@ routing::query_facts_ptr query_for_altered(const client& client, const routing::
     std::string sql;
     for (const auto& statement : ddl.statements) {
         for (std::string_view name : statement.altered) {
-            if (name.ends_with('.') || name.find('"') != std::string_view::npos ||
-                sql.size() > bytes_max)
-                continue;
+            if (name.ends_with('.') || name.contains('"') || sql.size() > bytes_max) continue;
             sql += sql.empty() ? "SELECT FROM " : ", ";
             if (const auto dot = name.find('.'); dot != std::string_view::npos) {
                 sql += fmt::format(R"("{}".)", name.substr(0, dot));

@@ -253,7 +253,7 @@ bool is_plain_commit(const routing::query_facts& text)
 /// error 42P02.
 bool has_parameter(std::string_view sql)
 {
-    if (sql.find('$') == std::string_view::npos) return false;
+    if (!sql.contains('$')) return false;
     routing::lexer tokens{sql};
     for (auto next = tokens.next(); next.kind != routing::token_kind::end; next = tokens.next()) {
         if (next.kind == routing::token_kind::parameter) return true;

@@ -154,7 +154,7 @@ task<> transaction_writes::announce_effects(const routing::statement_effects& ef
     std::vector<std::string> tables;
     for_each_written(client, effects, [&](std::string_view database, std::string_view table) {
         auto name = table_versions::name_of(database, table);
-        const bool is_new = std::ranges::find(tables, name) == tables.end() && !is_announced(name);
+        const bool is_new = !std::ranges::contains(tables, name) && !is_announced(name);
         if (is_new) tables.push_back(std::move(name));
     });
     if (tables.empty()) co_return;

@@ -322,7 +322,7 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
         .peer_name = {},
         .interfaces = rules.interfaces,
         .is_in_role = [&roles](std::string_view role) -> std::optional<bool> {
-            return std::ranges::find(roles, role) != roles.end();
+            return std::ranges::contains(roles, role);
         }};
     auto answer = rules.hba.match(question);
     if (answer.what == config::hba_answer::kind::needs_name) {
@@ -369,7 +369,7 @@ task<bool> client_login::check_certificate(const login_rules& rules,
                            ? shown->common_name
                            : shown->distinguished_name;
     const auto is_in_role = [&roles](std::string_view role) -> std::optional<bool> {
-        return std::ranges::find(roles, role) != roles.end();
+        return std::ranges::contains(roles, role);
     };
     if (!name.empty() && rules.maps.allows(record.map, name, client_.user(), is_in_role)) {
         client_.log(config::message_level::log,

@@ -23,7 +23,7 @@ def test_the_program_needs_only_glibc_openssl_and_pam():
 
 def test_the_portability_check_finds_other_libraries_and_newer_symbols():
     program = harness.make_directory() / "program"
-    call("clang++-19", "-x", "c++", "-o", program, "-",
+    call("g++", "-x", "c++", "-o", program, "-",
          input="#include <stdlib.h>\nint main() { throw arc4random(); }")
     assert {"libstdc++.so.6", "GLIBC_2.36"} <= set(portability.violations(program))
 
@@ -128,7 +128,7 @@ def test_a_later_commit_has_a_later_version():
         (origin / name).write_text((ROOT / name).read_text())
     if "$Format" not in (origin / "packaging/version.cmake").read_text():
         raise Skip("this is an archive, with a fixed version")
-    (origin / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 3.25)\n"
+    (origin / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 4.4)\n"
                                            "project(p VERSION 0.2.0 LANGUAGES CXX)\ninclude(packaging/version.cmake)\n")
 
     def commit(date: str) -> None:
@@ -137,7 +137,7 @@ def test_a_later_commit_has_a_later_version():
 
     def built_version(source) -> str:
         if not (source / "build").exists():
-            call("cmake", "-G", "Ninja", "-S", source, "-B", source / "build", "-DCMAKE_CXX_COMPILER=clang++-19")
+            call("cmake", "-G", "Ninja", "-S", source, "-B", source / "build")
         call("cmake", "--build", source / "build")
         return (source / "build/version.cpp").read_text().split('"')[1]
 

@@ -125,7 +125,7 @@ def test_missing_programs_are_reported_on_another_distribution():
 
 def test_cmake_names_all_missing_libraries():
     done = subprocess.run(["cmake", "-G", "Ninja", "-S", CHECKOUT, "-B", harness.make_directory(),
-                           "-DCMAKE_C_COMPILER=clang-19", "-DPGTORII_FETCH_PG_QUERY=OFF",
+                           "-DPGTORII_FETCH_PG_QUERY=OFF",
                            "-DCMAKE_DISABLE_FIND_PACKAGE_Boost=ON", "-DCMAKE_DISABLE_FIND_PACKAGE_simdjson=ON"],
                           capture_output=True, text=True)
     missing = done.stderr.partition("libraries are missing:")[2]

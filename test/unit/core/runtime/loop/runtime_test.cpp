@@ -41,6 +41,18 @@ task<> collect(event_set& events, std::vector<std::uint32_t>& seen, int count)
     for (int i = 0; i < count; ++i) seen.push_back(co_await events);
 }
 
+task<int> one()
+{
+    co_return 1;
+}
+
+task<int> count_to(int count)
+{
+    int sum = 0;
+    while (sum < count) sum += co_await one();
+    co_return sum;
+}
+
 void drain(ready_list& ready)
 {
     while (!ready.empty()) {
@@ -72,6 +84,14 @@ task<> ask(int& total)
 }
 
 }  // namespace
+
+TEST_CASE("tasks that end without waiting do not grow the stack")
+{
+    auto counting = count_to(1'000'000);
+    counting.start();
+    REQUIRE(counting.is_done());
+    CHECK(counting.take() == 1'000'000);
+}
 
 TEST_CASE("Events are never lost, and several before a turn are told once")
 {
