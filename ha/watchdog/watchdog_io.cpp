@@ -1,5 +1,6 @@
 #include "ha/watchdog/watchdog_io.hpp"
 
+#include "config/text/secret_file.hpp"
 #include "core/runtime/log/log.hpp"
 #include "ha/peers/peer_settings.hpp"
 #include "ha/view/basic_record.hpp"

@@ -17,7 +17,7 @@ using namespace pgtorii;
 using namespace pgtorii::fuzz;
 using namespace pgtorii::protocol;
 using core::client_stream;
-using core::unit;
+using core::request_framing;
 using step_kind = client_stream::step::kind;
 
 namespace {
@@ -30,7 +30,7 @@ struct event {
     step_kind what = step_kind::wait;
     std::size_t begin = 0;
     std::size_t size = 0;
-    unit::kind type = unit::kind::none;
+    request_framing::kind type = request_framing::kind::none;
     bool has_end = true;
     friend bool operator==(const event&, const event&) = default;
 };
@@ -44,11 +44,12 @@ struct event_log {
 
 /// Checks that a request consists of complete, permitted messages, and that only the last one ends
 /// it.
-void check_request(const unit& found, bytes rest, const config::settings& limits)
+void check_request(const request_framing& found, bytes rest, const config::settings& limits)
 {
-    const std::string_view types = found.type == unit::kind::query           ? "Q"
-                                   : found.type == unit::kind::function_call ? "F"
-                                                                             : "PBDECHSF";
+    const std::string_view types = found.type == request_framing::kind::query ? "Q"
+                                   : found.type == request_framing::kind::function_call
+                                       ? "F"
+                                       : "PBDECHSF";
     char last = 0;
     while (!rest.empty()) {
         require(last != 'S' && last != 'H' && last != 'F' && last != 'Q');
@@ -104,12 +105,13 @@ event_log split_into_requests(bytes all, const std::vector<bytes>& pieces,
         const auto size = is_served ? found.bytes : next.bytes;
         require(size <= present.size());
         if (is_served && !found.is_whole) {
-            seen.is_truncated = found.type == unit::kind::query ||
+            seen.is_truncated = found.type == request_framing::kind::query ||
                                 present.size() >= core::buffered_bytes_max(limits);
             if (seen.is_truncated) return seen;
         }
         seen.events.push_back({next.what, begin, size, found.type, found.has_end});
-        if (next.what == step_kind::refuse || found.type == unit::kind::terminate) return seen;
+        if (next.what == step_kind::refuse || found.type == request_framing::kind::terminate)
+            return seen;
         require(size > 0);
         if (is_served)
             check_request(found, present.first(size), limits);
