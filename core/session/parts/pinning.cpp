@@ -15,7 +15,7 @@ void pinning::suspect_state(const char* description, int node, pin_end until)
     if (until == pin_end::discard) is_permanent_ = true;
     if (evidence_ > evidence::unanswered) return;
     if (evidence_ == evidence::none) state_ = description;
-    state_node_ = node;
+    state_node_ = static_cast<std::int16_t>(node);
     evidence_ = evidence::unanswered;
 }
 

@@ -81,7 +81,7 @@ public:
     void note_state(const char* description, int node)
     {
         state_ = description;
-        state_node_ = node;
+        state_node_ = static_cast<std::int16_t>(node);
         evidence_ = evidence::known;
     }
     /// Records that known state may be gone.
@@ -119,7 +119,7 @@ private:
     const char* state_ = nullptr;
     const char* listed_ = nullptr;
     clock::time_point last_request_at_ = clock::time_point::min();
-    int state_node_ = -1;
+    std::int16_t state_node_ = -1;
     std::uint8_t state_kinds_ = 0;
     bool is_permanent_ = false;
     bool is_check_due_ = false;
