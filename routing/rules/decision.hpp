@@ -136,6 +136,7 @@ struct session_traits {
 /// (ROUTE), else `facts` themselves. For EXECUTE: content_of the facts of what prepared it. The
 /// answer lives as long as what `facts` is.
 const query_facts_ptr& content_of(const query_facts_ptr& facts);
+void content_of(const query_facts_ptr&&) = delete;
 
 /// Where the statements of `facts` (one Query text, or one Parse text) go, and why. Pure; allocates
 /// nothing. The reason catalog_unknown means that only the catalog's answer is missing: ask it
