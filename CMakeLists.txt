@@ -33,6 +33,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Xclang$<SEMICOLON>-fno-pch-timestamp>)
   # g++ would also warn of constructor parameters named after members, and of Boost's error categories.
   add_compile_options(-Wshadow -Wnon-virtual-dtor)
+  add_compile_options(-Wno-c2y-extensions)  # Catch2 uses __COUNTER__
 else()
   add_compile_options(-fpch-preprocess)  # for ccache
   add_compile_options(-Wno-mismatched-new-delete)  # Asio's allocator of coroutine frames causes it

@@ -12,7 +12,12 @@ elseif(PGTORII_PROFILE)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${profile})
   file(SHA256 ${profile} profile_hash)
   # A function that has changed since is optimized as if there were no profile.
-  set(profile_options -fprofile-use -Wno-coverage-mismatch -Wno-missing-profile -DPGTORII_PROFILE_HASH=${profile_hash})
+  set(profile_options -fprofile-use -fprofile-correction -Wno-coverage-mismatch -Wno-missing-profile
+    -DPGTORII_PROFILE_HASH=${profile_hash})
+  # The hot paths cross libraries, so the program is optimized again when it is linked. The objects also have ordinary code,
+  # for the tests, and for archivers without GCC's plugin.
+  list(APPEND profile_options -flto -ffat-lto-objects)
+  add_link_options(-flto=auto)
 endif()
 
 function(pgtorii_profile target)

@@ -1,3 +1,6 @@
+# Optimizing the libraries again for each test program would take minutes.
+add_link_options($<$<CXX_COMPILER_ID:GNU>:-fno-lto>)
+
 # Unit tests: one program for each folder under test/unit, from its *_test.cpp files.
 if(Catch2_VERSION VERSION_LESS 3)
   add_library(pgtorii_catch_main STATIC unit/catch_main.cpp)
