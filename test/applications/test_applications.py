@@ -16,8 +16,8 @@ from traffic import Meter, Traffic, count_containing
 
 HERE = Path(__file__).parent
 TEST_LIMIT = 900  # seconds
-NPM_PACKAGES = ("postgraphile@4.14.1", "jsonwebtoken@9.0.3", "graphile-worker@0.16.6", "sequelize@6.37.8", "pg@8.23.1",
-                "drizzle-orm@0.45.4", "postgres@4.3.0")
+NPM_PACKAGES = ("postgraphile@4.14.1", "jsonwebtoken@9.0.3", "graphile-worker@0.18.1", "sequelize@6.37.8", "pg@8.23.1",
+                "drizzle-orm@0.45.4", "postgres@4.4.0")
 REQUESTS = 120  # in each round; every fifth inserts a row into the table events
 ROUNDS_MEASURED = 2
 ROUNDS_MAX = 16
