@@ -10,7 +10,8 @@ from apps.application import (INSTALL_SECONDS_MAX, PASSWORD, ROLE, WORDS, Applic
                               run_installer)
 from servers import DATABASE
 
-VERSION = "11.3.5"
+VERSION = "12.4.0"
+OVERRIDES = {"isolated-vm": "7.0.3"}  # Directus asks for a version of this addon that Node.js 26 cannot load
 TOKEN = "bench-token"  # the administrator's static token
 ARTICLES, AUTHORS = 500, 20
 COLLECTIONS = {"authors": {"name": "string"}, "articles": {"title": "string", "body": "text", "author": "integer"}}
@@ -50,12 +51,7 @@ class Directus(Application):
     def install_program(self) -> None:
         if (self.home / "node_modules").exists():
             return
-        fetched = npm.install((f"directus@{VERSION}",), seconds=INSTALL_SECONDS_MAX)
-        # Directus does not start without this addon. It is compiled against the headers of the installed Node.js.
-        node_prefix = Path(shutil.which("node") or "node").resolve().parents[1]
-        run_installer(["npm", "rebuild", "isolated-vm", "--prefix", fetched],
-                      {"npm_config_build_from_source": "true", "npm_config_nodedir": str(node_prefix),
-                       "CXXFLAGS": "-O0 -g0"}, as_owner=False)
+        fetched = npm.install((f"directus@{VERSION}",), seconds=INSTALL_SECONDS_MAX, overrides=OVERRIDES)
         shutil.rmtree(self.home / "unfinished", ignore_errors=True)
         shutil.move(fetched / "node_modules", self.home / "unfinished")
         (self.home / "unfinished").rename(self.home / "node_modules")
@@ -68,6 +64,7 @@ class Directus(Application):
             "HOST": "127.0.0.1", "PORT": str(web_port), "SECRET": PASSWORD, "TELEMETRY": "false", "SERVE_APP": "false",
             "LOG_LEVEL": "warn", "PRESSURE_LIMITER_ENABLED": "false", "DB_CLIENT": "pg", "DB_HOST": "127.0.0.1",
             "DB_PORT": str(database_port), "DB_DATABASE": DATABASE, "DB_USER": ROLE, "DB_PASSWORD": PASSWORD,
+            "PM2_HOME": str(scratch / "pm2"),
             "ADMIN_EMAIL": "admin@example.com", "ADMIN_PASSWORD": PASSWORD, "ADMIN_TOKEN": TOKEN}
 
     def install_database(self, database_port: int) -> None:
