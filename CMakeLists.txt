@@ -34,6 +34,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   # g++ would also warn of constructor parameters named after members, and of Boost's error categories.
   add_compile_options(-Wshadow -Wnon-virtual-dtor)
   add_compile_options(-Wno-c2y-extensions)  # Catch2 uses __COUNTER__
+  add_compile_options(-Wno-deprecated-declarations)  # Beast 1.81 uses std::aligned_storage
 else()
   add_compile_options(-fpch-preprocess)  # for ccache
   add_compile_options(-Wno-mismatched-new-delete)  # Asio's allocator of coroutine frames causes it

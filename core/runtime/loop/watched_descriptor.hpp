@@ -22,7 +22,7 @@ public:
     watched_descriptor() = default;
     watched_descriptor(const watched_descriptor&) = delete;
     watched_descriptor& operator=(const watched_descriptor&) = delete;
-    virtual ~watched_descriptor() { close(); }
+    ~watched_descriptor() { close(); }
 
     /// Takes over `fd`, and watches it for input.
     error_code watch(worker& home, descriptor fd, event_set& target, std::uint32_t in_bit,
