@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import platform
 import shutil
 import signal
 import subprocess
@@ -26,7 +27,8 @@ def running_quickstart(cmake: str):
     (root / "build/release").mkdir(parents=True)
     shutil.copy(Gate.program, root / "build/release/pgtorii")
     (root / "bin").mkdir()
-    (root / "bin/cmake").write_text(f"#!/bin/sh\n{cmake}\n")
+    (root / "bin/cmake").write_text(
+        f'#!/bin/sh\n[ "$1" != --version ] || exec {shutil.which("cmake")} --version\n{cmake}\n')
     (root / "bin/cmake").chmod(0o755)
     ports = [harness.hold_port(companion=-9), *(harness.hold_port() for _ in range(3))]  # REST uses port - 9
     environment = {"PATH": f"{root}/bin:{os.environ['PATH']}", "GATE_PORT": str(ports[0]),
@@ -121,6 +123,17 @@ def test_missing_programs_are_reported_on_another_distribution():
         assert done.returncode == 1 and "ninja" in missing and "cmake" not in missing, done.stderr
         ubuntu, _, fedora = done.stderr.partition("Ubuntu:")[2].partition("Fedora:")
         assert "libre2-dev" in ubuntu.split() and "re2-devel" in fedora.split(), done.stderr
+
+
+def test_an_old_cmake_is_reported_before_anything_is_installed():
+    if platform.freedesktop_os_release()["ID"] != "debian":
+        raise harness.NotApplicable("on other systems, CMake reports that itself")
+    tools = harness.make_directory()
+    (tools / "cmake").write_text("#!/bin/sh\necho cmake version 3.25.1\n")
+    (tools / "cmake").chmod(0o755)
+    done = subprocess.run([CHECKOUT / "test/run", "checks"], capture_output=True, text=True,
+                          env={**os.environ, "PATH": f"{tools}:{os.environ['PATH']}"})
+    assert done.returncode == 1 and "needs GCC 16 and CMake 4.4" in done.stderr and not done.stdout, done
 
 
 def test_cmake_names_all_missing_libraries():
