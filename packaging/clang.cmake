@@ -1,4 +1,4 @@
-# The toolchain for what GCC lacks, such as libFuzzer: clang, with the standard library of g++.
+# The toolchain of the sanitizers, the fuzz targets and the cross build: clang, with the standard library of g++.
 set(CMAKE_C_COMPILER clang-22)
 set(CMAKE_CXX_COMPILER clang++-22)
 if(NOT gcc_directory)
