@@ -127,7 +127,8 @@ TEST_CASE("A status file with random contents yields at most 128 nodes")
     for (int i = 0; i < 20'000; ++i) {
         std::string bytes(std::uniform_int_distribution<std::size_t>(0, 600)(random), '\0');
         for (auto& each : bytes)
-            each = letters[std::uniform_int_distribution<std::size_t>(0, 14)(random)];
+            each =
+                letters[std::uniform_int_distribution<std::size_t>(0, letters.size() - 1)(random)];
         const auto read = read_status_file(bytes);
         REQUIRE(read.nodes.size() <= 128);
         REQUIRE(read.unreadable_line <= 128);
