@@ -23,6 +23,7 @@
 //
 //     INSERT INTO t VALUES (7)    adds the row 7
 //     SELECT 7                    returns "7|work_mem|the visible rows"
+//     PREPARE p7 AS SELECT 7      prepares that for EXECUTE p7
 
 namespace pgtorii::core::model {
 
@@ -84,7 +85,7 @@ private:
     }
     static bool returns_rows(std::string_view sql)
     {
-        return sql.starts_with("SELECT") || sql.starts_with("SHOW");
+        return sql.starts_with("SELECT") || sql.starts_with("SHOW") || sql.starts_with("EXECUTE");
     }
 
     bool fail(const char* sqlstate)
@@ -152,6 +153,12 @@ private:
     {
         if (is_refused(sql)) return false;
         if (std::exchange(is_canceled_, false)) return fail("57014");
+        if (sql.starts_with("EXECUTE")) {
+            const auto prepared = statements_.find(text_between(sql, " ", ' '));
+            if (prepared == statements_.end()) return fail("26000");
+            const std::string_view text = prepared->second;
+            return run(text.substr(text.find("SELECT")), describes);
+        }
         if (returns_rows(sql)) {
             const auto row = select(sql);
             if (row.empty()) return fail("0A000");
@@ -165,6 +172,8 @@ private:
             if (xid_ == 0) xid_ = begin_writing();
             now_.new_rows.push_back(text_between(sql, "(", ')'));
             tag = "INSERT 0 1";
+        } else if (tag == "PREPARE") {
+            if (!statements_.emplace(text_between(sql, " ", ' '), sql).second) return fail("42P05");
         } else if (!control_transaction(sql, tag)) {
             return fail("3B001");
         }

@@ -27,7 +27,8 @@ public:
     void received(char type, const std::string& detail)
     {
         if (type == 'E') {
-            sqlstates_.insert(detail);
+            // EXECUTE rightly fails after a PREPARE that has failed.
+            if (detail != "26000" || has_prepared_) sqlstates_.insert(detail);
             if (!error_.empty() && !unanswered_.empty()) violate("a request has two errors");
             error_ = detail;
         } else if (type != 'D' && type != 'C' && type != 'Z') {
@@ -93,7 +94,7 @@ private:
     void check_row(const std::string& sql, const std::string& row)
     {
         const auto head =
-            fmt::format("{}|{}|", sql.substr(sql.find(' ') + 1),
+            fmt::format("{}|{}|", sql.substr(sql.find_first_of("0123456789")),
                         open_.local_work_mem.empty() ? open_.work_mem : open_.local_work_mem);
         std::vector<std::string> rows;
         for (auto rest = row.substr(row.rfind('|') + 1); !rest.empty();) {
@@ -111,6 +112,7 @@ private:
         if (sql.starts_with("INSERT")) open_.rows.insert(text_between(sql, "(", ')'));
         if (sql.starts_with("SET work_mem")) open_.work_mem = text_between(sql, "'", '\'');
         if (sql.starts_with("SET LOCAL")) open_.local_work_mem = text_between(sql, "'", '\'');
+        if (sql.starts_with("PREPARE")) has_prepared_ = true;
         if (sql == "BEGIN") status_ = 'T';
         if (sql.starts_with("SAVEPOINT")) savepoint_ = open_;
         if (sql.starts_with("ROLLBACK TO")) {
@@ -158,6 +160,7 @@ private:
     std::size_t completed_count_ = 0;  // of the first unanswered request
     std::string error_;                // likewise
     char status_ = 'I';
+    bool has_prepared_ = false;  // a script has at most one PREPARE
     state committed_;
     state open_;
     state savepoint_;

@@ -53,6 +53,8 @@ const std::vector<script> scripts{
      one_by_one({"SELECT 1", insert(1), "SELECT 2", insert(2), "SELECT 3"})},
     {"a setting", "",
      one_by_one({"SELECT 1", "SET work_mem = '1MB'", "SELECT 2", insert(1), "SELECT 3"})},
+    {"a statement that SQL has prepared", "",
+     one_by_one({"PREPARE p7 AS SELECT 7", "EXECUTE p7", insert(1), "EXECUTE p7"})},
     {"a transaction", "",
      one_by_one({"BEGIN", "SELECT 1", insert(1), "SELECT 2", "COMMIT", "SELECT 3"})},
     {"a rollback", "",
@@ -95,6 +97,8 @@ const std::vector<script> scripts{
     {"a cached read around a transaction", caching_on_primary,
      one_by_one({"SELECT 1", "SELECT 1", "BEGIN", insert(1), "SELECT 1", "COMMIT", "SELECT 1"})},
     {"resolved writes", resolving, one_by_one({insert(1), "SELECT 1", insert(2), "SELECT 2"})},
+    {"a pipeline of resolved transactions", resolving,
+     pipelined({"BEGIN", insert(1), "COMMIT", insert(2), insert(3)})},
     {"a resolved transaction", resolving, one_by_one({"BEGIN", insert(1), "COMMIT", "SELECT 1"})},
 };
 

@@ -97,6 +97,14 @@ public:
         session.client.events.raise(event_view);
         react();
     }
+    /// Publishes a view in which commits wait for a standby.
+    void make_synchronous()
+    {
+        auto next = *cluster_->view;
+        ++next.epoch;
+        next.is_synchronous = true;
+        cluster_->publish(std::make_shared<const ha::cluster_view>(std::move(next)));
+    }
     boost::asio::io_context& control() { return control_; }
     /// Runs a task up to its first wait for a peer.
     template <class Value>

@@ -59,6 +59,30 @@ TEST_CASE_METHOD(stage_fixture, "A client whose primary is lost gets the outcome
     CHECK_FALSE(session.writes.may_exist());
 }
 
+TEST_CASE("Later reads must see a write that has been committed, or may have been")
+{
+    stage_fixture stages{"causal_reads = session"};
+    const bool is_lost = GENERATE(false, true);
+    CAPTURE(is_lost);
+    stages.relay(query(a_write));
+    CHECK(stages.session.causal.ticket() == 0);
+    if (is_lost)
+        stages.disconnect(stages.primary);
+    else
+        stages.send_from(stages.primary, completion_reply("DELETE 1"));
+    (void)stages.run(stages.end_request());
+    CHECK(stages.session.causal.ticket() > 0);
+}
+
+TEST_CASE_METHOD(stage_fixture, "A session does not outlive the connection that has its state")
+{
+    serve("SELECT 1 FOR UPDATE", one_row("1"));
+    session.pinning.note_state("a temporary table", primary_node);
+    relay(query(a_write));
+    disconnect(primary);
+    CHECK(run(end_request()) == request_outcome::session_ended);
+}
+
 TEST_CASE_METHOD(stage_fixture,
                  "A session ends if its connection is lost in the middle of a long row")
 {

@@ -6,6 +6,15 @@
 
 namespace pgtorii::core::stage_test {
 
+TEST_CASE_METHOD(stage_fixture, "No request is sent ahead after a commit that may need confirming")
+{
+    const bool is_synchronous = GENERATE(false, true);
+    if (is_synchronous) make_synchronous();
+    begin_transaction();
+    relay(messages{}.query("COMMIT").query("BEGIN"));
+    CHECK(primary.received() == (is_synchronous ? "Q(COMMIT)" : "Q(COMMIT) Q(BEGIN)"));
+}
+
 TEST_CASE_METHOD(stage_fixture,
                  "The relay passes a standby's answer to the client, and ends at ReadyForQuery")
 {
