@@ -74,6 +74,12 @@ def status(gate: Gate, *options: str) -> subprocess.CompletedProcess:
                               timeout=harness.WAIT_LIMIT, check=False)
 
 
+def check_report(gate: Gate) -> str:
+    """Returns the output of `pgtorii check`."""
+    return subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True, text=True,
+                          timeout=harness.WAIT_LIMIT, check=False).stdout
+
+
 def assert_alert(metrics: str, code: str | None) -> None:
     """Asserts that the packaged Prometheus rules fire for the problem `code`, or that none fires if it is None."""
     samples = re.findall(r"^(pgtorii_.*) (\S+)$", metrics, re.MULTILINE)

@@ -4,10 +4,10 @@ import contextlib
 import subprocess
 
 import harness
+from breakages import check_report
 from scenario import AdminGate, kill, prepared, row_count, stream_from
 from test_demotion import slot_names, wait_for_topology
 from test_forecasts import status
-from test_problems import check_report
 from test_slots import SLOT_NAMES, slot_value, switch_over, cluster_with_slots
 
 

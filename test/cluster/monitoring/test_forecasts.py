@@ -8,8 +8,8 @@ import subprocess
 import breakages
 import harness
 import pcp
+from breakages import check_report
 from gate import Gate
-from test_problems import check_report
 from test_promotion import FAST_FAILOVER, primary_node_id
 from test_watchdog import Trio
 from web import Web

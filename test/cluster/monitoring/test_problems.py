@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import subprocess
 
 import psycopg2
 
@@ -11,6 +10,7 @@ import certificates
 import harness
 import pcp
 import web
+from breakages import check_report
 from gate import Gate
 from test_promotion import FAST_FAILOVER
 from test_status_page import browser, log_in
@@ -83,12 +83,6 @@ def can_log_in(gate: Gate) -> bool:
         return gate.one("SELECT true", user="app", password="app")
     except psycopg2.OperationalError:
         return False
-
-
-def check_report(gate: Gate) -> str:
-    """Returns the output of `pgtorii check`."""
-    return subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True, text=True,
-                          timeout=harness.WAIT_LIMIT, check=False).stdout
 
 
 def test_each_breakage_is_on_the_page_in_status_and_in_an_alert(cluster):
