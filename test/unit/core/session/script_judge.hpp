@@ -27,8 +27,7 @@ public:
     void received(char type, const std::string& detail)
     {
         if (type == 'E') {
-            // EXECUTE rightly fails after a PREPARE that has failed.
-            if (detail != "26000" || has_prepared_) sqlstates_.insert(detail);
+            if (detail != "26000" || !executes_unprepared()) sqlstates_.insert(detail);
             if (!error_.empty() && !unanswered_.empty()) violate("a request has two errors");
             error_ = detail;
         } else if (type != 'D' && type != 'C' && type != 'Z') {
@@ -80,6 +79,13 @@ private:
     };
 
     void violate(std::string what) { violations_.push_back(std::move(what)); }
+
+    /// Returns true if the current request is an EXECUTE whose PREPARE has failed.
+    bool executes_unprepared() const
+    {
+        return !has_prepared_ && !unanswered_.empty() &&
+               unanswered_.front().front().starts_with("EXECUTE");
+    }
 
     bool agrees(const std::vector<std::string>& found, const std::set<std::string>& expected) const
     {
