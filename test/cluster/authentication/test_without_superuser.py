@@ -1,9 +1,9 @@
 """Servers that deny pg_authid, as managed services do."""
 
 import re
-import subprocess
 
 import wire
+from breakages import check_report
 from certificates import Authority
 from gate import Gate
 
@@ -27,11 +27,6 @@ def login_error(gate: Gate, password: str) -> dict | None:
         return client.prove(password, user="app", database="postgres").error
 
 
-def check_command_output(gate: Gate) -> str:
-    return subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True,
-                          text=True).stdout
-
-
 def test_a_failed_auth_query_is_not_reported_as_a_wrong_password(cluster):
     with Gate(cluster, files={"pool_hba.conf": "host all all all md5\n"}, auth_query=DENIED_AUTH_QUERY,
               **MONITOR_SETTINGS) as gate:
@@ -50,12 +45,12 @@ def test_the_hint_of_check_needs_no_superuser(cluster):
     with Gate(cluster, files={"pool_hba.conf": "host all all all md5\n"}, auth_query=DENIED_AUTH_QUERY,
               **MONITOR_SETTINGS) as gate:
         hint = re.search("permission denied for table pg_authid.*remove auth_query.*pool_hba.conf: (.*)",
-                         check_command_output(gate))
+                         check_report(gate))
         assert hint
     issued = Authority().issue("localhost")
     with Gate(cluster, files={"pool_hba.conf": hint[1] + "\n"}, ssl="on", ssl_cert=issued.certificate,
               ssl_key=issued.key, **MONITOR_SETTINGS) as gate:
-        assert "0 errors, 0 warnings" in (report := check_command_output(gate)), report
+        assert "0 errors, 0 warnings" in (report := check_report(gate)), report
         port = gate.one("SELECT inet_server_port()", user="app", password="right", sslmode="require")
         assert port == cluster.standbys[0].port
 
@@ -63,4 +58,4 @@ def test_the_hint_of_check_needs_no_superuser(cluster):
 def test_check_reports_rules_that_reject_all_users_of_auth_query(cluster):
     files = {"pool_hba.conf": "host all app all md5\nhost all all all reject\n", "pool_passwd": "app:TEXTright\n"}
     with Gate(cluster, files=files, auth_query=DENIED_AUTH_QUERY, enable_pool_hba="on") as gate:
-        assert "warning: no user of auth_query can log in" in check_command_output(gate)
+        assert "warning: no user of auth_query can log in" in check_report(gate)

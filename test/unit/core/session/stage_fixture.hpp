@@ -90,20 +90,16 @@ public:
     /// Publishes a view in which the health check has found the standby down.
     void mark_standby_down()
     {
-        auto next = *cluster_->view;
-        ++next.epoch;
-        next.nodes[standby_node].status = ha::node_status::down;
-        cluster_->publish(std::make_shared<const ha::cluster_view>(std::move(next)));
+        change_view([](ha::cluster_view& next) {
+            next.nodes[standby_node].status = ha::node_status::down;
+        });
         session.client.events.raise(event_view);
         react();
     }
     /// Publishes a view in which commits wait for a standby.
     void make_synchronous()
     {
-        auto next = *cluster_->view;
-        ++next.epoch;
-        next.is_synchronous = true;
-        cluster_->publish(std::make_shared<const ha::cluster_view>(std::move(next)));
+        change_view([](ha::cluster_view& next) { next.is_synchronous = true; });
     }
     boost::asio::io_context& control() { return control_; }
     /// Runs a task up to its first wait for a peer.
@@ -193,6 +189,13 @@ public:
     relay_state relayed{};
 
 private:
+    void change_view(void (*change)(ha::cluster_view&))
+    {
+        auto next = *cluster_->view;
+        ++next.epoch;
+        change(next);
+        cluster_->publish(std::make_shared<const ha::cluster_view>(std::move(next)));
+    }
     runtime::task<> relay_to_end()
     {
         while (relayed.is_running()) {
