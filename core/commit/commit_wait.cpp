@@ -23,6 +23,11 @@ bool commit_wait::may_report_commit(const reply& next) const
     const bool is_certain = sign_ == sign::warning;
     if (next.type == 'Z')
         return !next.has_failed && (is_certain || (next.answers_sync && next.text == "I"));
+    // A server process gets two signals for one cancel request, as itself and as its group. The
+    // first can end the wait, and the second the statement that goes on after its commit.
+    if (next.type == 'E')
+        return next.text == "57014" &&
+               (is_certain || (sign_ == sign::cancel_sent && next.ends_procedure));
     if (next.type != 'C') return next.type == 'V';
     constexpr std::array<std::string_view, 14> never_commit{
         "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE",     "COPY",    "FETCH",
@@ -69,7 +74,7 @@ std::string with_error_for_completion(std::string_view held, const protocol::pg_
     while (const auto header = protocol::peek_header(rest)) {
         const auto message = rest.first(std::min(rest.size(), header->total()));
         rest = rest.subspan(message.size());
-        if (header->type == 'C' || header->type == 'V') {
+        if (header->type == 'C' || header->type == 'V' || header->type == 'E') {
             out.raw(std::as_bytes(std::span{last}));
             last = protocol::as_text(message);
         } else if (header->type == 'Z') {

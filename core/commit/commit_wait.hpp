@@ -23,6 +23,8 @@ public:
         bool ends_query = false;  ///< The reply belongs to the last statement of a Query.
         bool answers_sync = false;
         bool has_failed = false;
+        /// The reply ends a statement that can commit on its way, such as CALL.
+        bool ends_procedure = false;
         /// False if the client may need the reply to end the request, or if too many bytes are
         /// held.
         bool can_wait = true;
@@ -43,7 +45,12 @@ public:
 
     /// Decides what to do with a reply. Needs to be called only while is_suspected().
     action on(const reply& next);
-    bool is_holding() const { return is_holding_; }
+    /// Returns true if the signs have another cause, unless the client hides the warning.
+    bool needs_hidden_warning() const
+    {
+        return sign_ == sign::slow ||
+               (sign_ == sign::cancel_sent && was_cancel_used_ && !has_later_replies_);
+    }
     /// Returns true if statements have run after the commit. A client would take an ERROR to mean
     /// that they were skipped.
     bool has_later_replies() const { return has_later_replies_; }
@@ -61,7 +68,8 @@ private:
 /// Returns the error for a commit that the synchronous standbys have not confirmed.
 protocol::pg_error unconfirmed_commit_error();
 
-/// Returns the whole messages of `held`, with `error` in place of the last statement's completion.
+/// Returns the whole messages of `held`, with `error` in place of the last statement's completion
+/// or error.
 std::string with_error_for_completion(std::string_view held, const protocol::pg_error& error);
 
 }  // namespace pgtorii::core

@@ -31,7 +31,6 @@ task<query_result> run_checks(session_state& session, server_connection& server,
     check_options options{.limits_lock_waits = !refuses_limit,
                           .prepares = !follows_do && may_prepare_checks(session.record)};
     for (;;) {
-
         send_checks(session.worker(), server, state_queries, options);
         auto result = co_await finish_internal(session, server, query_purpose::state_check);
         if (result) {
@@ -53,7 +52,6 @@ task<query_result> run_checks(session_state& session, server_connection& server,
 task<std::optional<routing::effect_check>> check_effects(session_state& session,
                                                          server_connection& server)
 {
-
     auto state = due_state_queries(session, server);
     const auto result = co_await run_checks(session, server, state.queries);
     const auto& rows = result.rows;
@@ -104,9 +102,6 @@ task<bool> run_barrier(session_state& session, server_connection& server,
                        std::chrono::seconds limit)
 {
     auto& client = session.client;
-
-    co_await session.checkout.wait_for_cancels(server, interruption::termination);
-
     send_internal_query(session.worker(), server, as_transaction(barrier_sql, server));
     runtime::deadline pause{client.events, event_pause};
     client.worker.loop.arm(pause, limit);
@@ -125,14 +120,18 @@ task<bool> run_barrier(session_state& session, server_connection& server,
 
 task<bool> is_commit_confirmed(session_state& session, server_connection* server)
 {
-    auto& work = session.work();
-    const bool is_only_slow = work.progress.commit_wait.strongest() == commit_wait::sign::slow;
-    if (!server || session.client.is_over()) co_return is_only_slow;
-    if (!is_only_slow) co_return co_await run_barrier(session, *server, barrier_timeout);
-    const auto sql = as_transaction(hides_warning_sql, *server);
-    const auto is_hidden = co_await run_internal(session, *server, sql, query_purpose::state_check);
-    if (!is_hidden || is_hidden.value() != "t") co_return true;
-    co_return co_await run_barrier(session, *server, slow_barrier_timeout);
+    const auto signs = session.work().progress.commit_wait;
+    if (!server || session.client.is_over()) co_return signs.needs_hidden_warning();
+    co_await session.checkout.wait_for_cancels(*server, interruption::termination);
+    if (signs.needs_hidden_warning()) {
+        const auto sql = as_transaction(hides_warning_sql, *server);
+        const auto is_hidden =
+            co_await run_internal(session, *server, sql, query_purpose::state_check);
+        if (!is_hidden || is_hidden.value() != "t") co_return true;
+    }
+    const auto limit =
+        signs.strongest() == commit_wait::sign::slow ? slow_barrier_timeout : barrier_timeout;
+    co_return co_await run_barrier(session, *server, limit);
 }
 
 constexpr std::chrono::seconds signal_wait_limit{5};

@@ -50,7 +50,26 @@ bool may_wait_for_standbys(session_state& session, const server_connection& serv
            session.is_main(server) && !session.work().internal.is_reading();
 }
 
+/// Returns true unless the statement that `reply` answers is known to be neither CALL nor DO.
+bool is_procedure(session_work& work, const protocol::step& reply)
+{
+    using enum protocol::expected_kind;
+    if (reply.kind != query && reply.kind != execute) return false;
+    const auto* const statement = statement_answered_by(work, reply);
+    return !statement || statement->kind == routing::statement_kind::call ||
+           statement->kind == routing::statement_kind::unparsed;
+}
+
 }  // namespace
+
+const routing::statement_facts* statement_answered_by(session_work& work,
+                                                      const protocol::step& reply)
+{
+    if (reply.kind == protocol::expected_kind::query)
+        return work.request.facts ? &work.request.facts->first() : nullptr;
+    const auto run = work.pending.find(reply, protocol::expected_kind::execute);
+    return run && run->facts ? &run->facts->first() : nullptr;
+}
 
 void hold_replies(client& client, session_work& work, std::string_view replies)
 {
@@ -150,8 +169,9 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
 {
     auto& work = session.work();
     auto& client = session.client;
-    if (client.is_over() && work.progress.commit_wait.is_holding()) return false;
     const auto header = *protocol::peek_header(message);
+    const bool was_holding = work.held.is_held_for(held_replies::barrier);
+    if (client.is_over() && (was_holding || header.type == 'E')) return false;
     const auto body = message.subspan(protocol::frame_header::size);
     auto text = protocol::as_text(body);
     text = header.type == 'E' ? protocol::read_error(body).sqlstate.value_or("")
@@ -159,13 +179,13 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
     const bool is_last = !work.request.facts || work.progress.has_embedded_query ||
                          work.progress.statement_index + 1 >= work.request.facts->statements.size();
     auto next = work.progress.commit_wait;
-    const bool was_holding = next.is_holding();
     const auto action =
         next.on({.type = header.type,
                  .text = text,
                  .ends_query = reply.kind == protocol::expected_kind::query && is_last,
                  .answers_sync = reply.kind == protocol::expected_kind::sync,
                  .has_failed = work.progress.has_failed(),
+                 .ends_procedure = header.type == 'E' && is_procedure(work, reply),
                  .can_wait = !work.progress.is_open_ended() && !has_queued(work) &&
                              work.held.size() + header.total() <= unconfirmed_bytes_max});
     if (!was_holding && action == commit_wait::action::pass) return false;
@@ -173,10 +193,10 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
     pass(session, earlier);
     session.cached_reads.stop_recording();
     work.progress.commit_wait = next;
-    if (next.is_holding())
-        work.held.hold_for(held_replies::barrier);
-    else
+    if (action == commit_wait::action::pass)
         work.held.end_hold(held_replies::barrier);
+    else
+        work.held.hold_for(held_replies::barrier);
     if (action == commit_wait::action::give_up) end_unconfirmed(client, work);
     flush_held_replies(client, work);
     return true;

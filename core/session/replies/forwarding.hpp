@@ -52,6 +52,10 @@ void send_marked_results(client& client, session_work& work);
 /// Drops the held results of a request that is given up.
 void drop_marked_results(session_work& work);
 
+/// Returns the statement of the Execute that `reply` answers, the first of its Query, or null.
+const routing::statement_facts* statement_answered_by(session_work& work,
+                                                      const protocol::step& reply);
+
 /// Gives the client an error in place of the reply that is being handled.
 inline void replace_reply(client& client, session_work& work, const protocol::pg_error& error)
 {

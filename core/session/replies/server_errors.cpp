@@ -212,14 +212,6 @@ bool has_run_nothing(const session_state& session, const protocol::error_fields&
            work.request.items.front().type == 'P' && work.request.count('E') == 1;
 }
 
-const routing::statement_facts* failed_statement(session_work& work, const protocol::step& reply)
-{
-    if (reply.kind == protocol::expected_kind::query)
-        return work.request.facts ? &work.request.facts->first() : nullptr;
-    const auto run = work.pending.find(reply, protocol::expected_kind::execute);
-    return run && run->facts ? &run->facts->first() : nullptr;
-}
-
 /// Returns true if the error rolls back a Query that consists of one DDL statement. Other
 /// classes of errors, such as a cancellation, can also follow the commit.
 bool rolls_back_ddl(const session_state& session, std::string_view sqlstate,
@@ -336,7 +328,7 @@ bool on_error(session_state& session, server_connection& server, std::span<const
     } else if (rolls_back_ddl(session, code, reply)) {
         withdraw_ddl(session);
     } else if (const auto* const failed =
-                   fields.context ? failed_statement(work, reply) : nullptr) {
+                   fields.context ? statement_answered_by(work, reply) : nullptr) {
         // Its code may have committed before the error.
         pin_for_unparsed_text(session, server, *failed);
     }

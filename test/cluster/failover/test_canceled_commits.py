@@ -93,6 +93,20 @@ def test_a_cancel_request_gives_08007(cluster):
             assert cluster.primary.count_backends(IN_SYNC_REP_WAIT) == 0
 
 
+def test_a_procedure_that_is_canceled_after_its_canceled_commit_gives_08007(cluster):
+    """One cancel request can do both, because the server process gets two signals for it."""
+    block = f"DO $$BEGIN {INSERT}; COMMIT; PERFORM pg_sleep(600); END$$"
+    with proxy_without_standby(cluster) as gate:
+        clients = start_waiting_commits(cluster, gate, [[*before, form(block)] for form in (query, ask)
+                                                        for before in ([], [HIDE_WARNINGS])])
+        send_cancel_requests(gate, clients)
+        harness.wait_until(lambda: not cluster.primary.count_backends(
+            f"{IN_SYNC_REP_WAIT} AND query LIKE 'DO%'"), "the waits have ended")
+        send_cancel_requests(gate, clients)
+        for client in clients:
+            expect_unknown_outcome(client)
+
+
 def test_a_canceled_two_phase_commit_gives_08007(cluster):
     with proxy_without_standby(cluster) as gate:
         for form in (["BEGIN", INSERT, query("PREPARE TRANSACTION 'p'")], [ask("COMMIT PREPARED 'p'")]):
@@ -154,7 +168,8 @@ def test_a_canceled_statement_is_still_57014(cluster):
     with proxy_without_standby(cluster) as gate:
         clients = [gate.wire().send(request) for request in (
             query(slow), query(f"{INSERT}; {slow}"), parse_bind_execute(INSERT, slow) + SYNC,
-            query(f"BEGIN; COMMIT; BEGIN; {slow}"))]
+            query(f"BEGIN; COMMIT; BEGIN; {slow}"), query(f"DO $$BEGIN {slow}; END$$"))]
+        clients.append(client_after(gate, HIDE_WARNINGS).send(query(slow)))
         cluster.primary.wait_for_backends("wait_event = 'PgSleep'", len(clients))
         send_cancel_requests(gate, clients)
         assert [client.answer().error["C"] for client in clients] == ["57014"] * len(clients)

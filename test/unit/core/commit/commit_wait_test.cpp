@@ -30,4 +30,22 @@ TEST_CASE("A canceled statement explains a cancel request, but not the warning")
     }
 }
 
+TEST_CASE("A canceled statement is held if it may have gone on after a canceled commit")
+{
+    using enum commit_wait::action;
+    using sign = commit_wait::sign;
+    const auto seen = GENERATE(sign::slow, sign::cancel_sent, sign::warning);
+    const bool is_procedure = GENERATE(false, true);
+    commit_wait wait;
+    wait.note(seen);
+    CHECK(commit_wait{wait}.on({.type = 'E', .text = "22012", .ends_procedure = is_procedure}) ==
+          pass);
+    const auto expected =
+        seen == sign::warning || (seen == sign::cancel_sent && is_procedure) ? hold : pass;
+    CHECK(wait.on({.type = 'E', .text = "57014", .ends_procedure = is_procedure}) == expected);
+    CHECK(wait.on({.type = 'Z', .text = "I", .has_failed = true}) == expected);
+    CHECK_FALSE(wait.has_later_replies());
+    if (expected == hold) CHECK(wait.needs_hidden_warning() == (seen != sign::warning));
+}
+
 }  // namespace pgtorii::core
