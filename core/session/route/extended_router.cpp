@@ -345,6 +345,10 @@ request_route route_extended(session_state& session, request_framing& framing)
     if (framing.bytes > 0) framing.is_whole = true;
     work.request.has_end = is_first && framing.has_end;
     request_route route;
+    if (!framing.is_whole) {
+        const bool is_query = protocol::as_text(session.client.unread()).starts_with('Q');
+        where.why.reason = is_query ? reason::multi_statement : reason::unparsed;
+    }
     if (!framing.is_whole || has_begun_on_main(session.transaction, session.checkout))
         where.what = std::max(where.what, place::kind::main);
     for (auto at = work.request.items.rbegin(); at != work.request.items.rend() && at->type != 'E';

@@ -255,6 +255,14 @@ def test_an_error_on_a_standby_aborts_the_transaction_while_the_primary_is_down(
         assert answer.kinds.endswith("EZ") and answer.status == "E", answer
 
 
+def test_a_write_with_a_long_parameter_waits_for_the_primary():
+    with cluster_and_proxy(auto_promote="off", failover_hold_timeout=1) as (cluster, gate):
+        client = connect_and_run(gate, parse("INSERT INTO t VALUES (length($1))", "long") + SYNC)
+        cluster.primary.stop(signal.SIGKILL)
+        assert client.query("INSERT INTO t VALUES (1)").error["C"] in ("57P03", "08007")
+        assert client.ask(bind("x" * 1_000_000, statement="long"), execute(), SYNC).error["C"] == "57P03"
+
+
 def test_a_result_ends_with_an_error_between_two_rows():
     with cluster_and_proxy(weights=(1, 0)) as (cluster, gate):
         client = connect_and_run(gate)
