@@ -161,7 +161,8 @@ private:
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
     runtime::awaitable<> settle();  // waits until all node states are known and no failover runs
     runtime::awaitable<> wait_for_startup_probes();
-    runtime::awaitable<> repeat_probes();
+    enum class probed_servers : std::uint8_t { responding, configured };
+    runtime::awaitable<bool> repeat_probes(probed_servers which, clock::duration limit);
     runtime::awaitable<bool> has_background_work();
     runtime::awaitable<promotion_result> check_promotion(promotion_request request,
                                                          bound_query query);

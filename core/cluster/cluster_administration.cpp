@@ -279,27 +279,6 @@ awaitable<> cluster::wait_for_startup_probes()
     }
 }
 
-/// Probes the responding servers again, and waits briefly for the results.
-awaitable<> cluster::repeat_probes()
-{
-    constexpr std::chrono::seconds wait_limit{3};
-    const auto begun = clock::now();
-    const auto is_outdated = [begun](const ha::server_evidence& server) {
-        return server.answers && server.probed_at < begun;
-    };
-    auto observed = evidence();
-    for (const auto& each : observed.servers) {
-        if (is_outdated(each)) monitor_->probe_from(each.id(), begun);
-    }
-    runtime::timer pause{process_.control.get_executor()};
-    while (clock::now() < begun + wait_limit &&
-           std::ranges::any_of(observed.servers, is_outdated)) {
-        pause.expires_after(poll_period);
-        static_cast<void>(co_await pause.async_wait(tuple_token));
-        observed = evidence();
-    }
-}
-
 awaitable<ha::outcome> cluster::recover(int node)
 {
     co_await settle();
@@ -352,7 +331,8 @@ awaitable<promotion_result> cluster::promote(promotion_request request)
         co_await wait_for_startup_probes();
         // Probe again before refusing: the administrator may just have removed the cause of a
         // refusal.
-        if (failover_->preview(request.node.value_or(-1)).refused) co_await repeat_probes();
+        if (failover_->preview(request.node.value_or(-1)).refused)
+            co_await repeat_probes(probed_servers::responding, std::chrono::seconds{3});
     }
     co_await settle();
     // If the request waited indefinitely for a quorum, it would change the primary unexpectedly.

@@ -11,6 +11,12 @@
 
 namespace pgtorii::core {
 
+namespace {
+
+constexpr std::chrono::milliseconds barrier_poll_period{5};
+
+}  // namespace
+
 /// Asks every worker, which by then also has the views that were published before.
 runtime::awaitable<bool> cluster::has_background_work()
 {
@@ -26,31 +32,43 @@ runtime::awaitable<bool> cluster::has_background_work()
     co_return is_busy->load();
 }
 
-runtime::awaitable<ha::outcome> cluster::barrier()
+/// Probes the servers again. Returns false if a result is still missing after `limit`.
+runtime::awaitable<bool> cluster::repeat_probes(probed_servers which, clock::duration limit)
 {
-    constexpr std::chrono::seconds limit{10};
-    constexpr std::chrono::milliseconds period{5};
     const auto begun = clock::now();
-    const auto is_outdated = [begun](const ha::server_evidence& server) {
-        return server.config.is_configured && server.probed_at < begun;
+    const auto is_outdated = [which, begun](const ha::server_evidence& server) {
+        const bool counts =
+            which == probed_servers::responding ? server.answers : server.config.is_configured;
+        return counts && server.probed_at < begun;
     };
     for (const auto& each : evidence().servers) {
         if (is_outdated(each)) monitor_->probe_from(each.id(), begun);
     }
     runtime::timer pause{process_.control.get_executor()};
+    while (std::ranges::any_of(evidence().servers, is_outdated)) {
+        pause.expires_after(barrier_poll_period);
+        const auto waited = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(waited) || clock::now() >= begun + limit) co_return false;
+    }
+    co_return true;
+}
+
+runtime::awaitable<ha::outcome> cluster::barrier()
+{
+    constexpr std::chrono::seconds limit{10};
+    constexpr auto failure = "the barrier was not reached in time";
+    const auto until = clock::now() + limit;
+    const bool has_results = co_await repeat_probes(probed_servers::configured, limit);
+    if (!has_results) co_return ha::refusal{failure, "A server has not answered its probe."};
+    runtime::timer pause{process_.control.get_executor()};
     for (;;) {
-        const bool awaits_probe = std::ranges::any_of(evidence().servers, is_outdated);
-        if (!awaits_probe) {
-            const bool is_busy = co_await has_background_work();
-            if (!is_busy) co_return std::nullopt;
-        }
-        pause.expires_after(period);
-        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
-        if (!std::get<0>(wait_result) && clock::now() < begun + limit) continue;
-        co_return ha::refusal{"the barrier was not reached in time",
-                              awaits_probe
-                                  ? "A server has not answered its probe."
-                                  : "A connection is being reset, or a catalog lookup is running."};
+        const bool is_busy = co_await has_background_work();
+        if (!is_busy) co_return std::nullopt;
+        pause.expires_after(barrier_poll_period);
+        const auto waited = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(waited) || clock::now() >= until)
+            co_return ha::refusal{failure,
+                                  "A connection is being reset, or a catalog lookup is running."};
     }
 }
 
