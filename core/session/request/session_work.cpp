@@ -48,7 +48,11 @@ bool place::narrow(const place& wish)
         if (wish.what != balanced) *this = wish;
         return true;
     }
-    if (what == main) return wish.what != at_node;
+    if (what == main) {
+        // While the primary is down, that reason would let the whole segment try a standby.
+        if (wish.what == main && why.reason == routing::reason::catalog_unknown) why = wish.why;
+        return wish.what != at_node;
+    }
     if (wish.what == at_node) return wish.node == node;
     return wish.what == balanced;
 }
