@@ -109,6 +109,14 @@ task<> report_replay_failure(session_state& session)
     co_await fail_after_local_error(session);
 }
 
+/// Returns true if the client has canceled the request, which is then refused.
+bool refuse_if_canceled(client& client)
+{
+    if (!client.wants_cancel) return false;
+    client.refuse({});
+    return true;
+}
+
 /// Sends an internal Parse and Describe for a statement.
 void prepare_and_describe(session_state& session, server_connection& server,
                           const prepared_statement& wanted)
@@ -173,6 +181,7 @@ task<bool> prepare_missing(session_state& session, server_connection& server)
     const bool replays_all = must_replay_all(session.record, server, needed, are_listed);
     for (const auto& each : needed) {
         if (!replays_all && !lacks_statement(session.record, server, *each, each->name)) continue;
+        if (refuse_if_canceled(client)) co_return false;
         internal_messages{session.worker(), server}.drop_statement(each->name).send();
         if (only_names) {
             // The real statement may no longer be valid.
@@ -185,11 +194,15 @@ task<bool> prepare_missing(session_state& session, server_connection& server)
         const bool is_run = is_execute && each->name == facts->first().name;
         const bool is_guarded = server.status == 'T' && !is_run;
         prepare_by_name(session, server, *each, is_guarded);
-        const auto prepared = co_await finish_internal(session, server);
+        const auto prepared = co_await finish_cancelable(session, server);
         if (client.is_over() || server.is_broken()) co_return true;
         if (prepared) {
             server.statements[each->name] = placed_statement::replayed(*each);
             continue;
+        }
+        if (refuse_if_canceled(client)) {
+            server.statements[each->name] = {.id = unknown_statement};
+            co_return false;
         }
         const auto* const error = session.work().internal.last_error();
         const bool is_executed = error && facts && executes(*facts, each->name);
@@ -294,11 +307,16 @@ task<bool> replay_and_describe(session_state& session, server_connection& server
             co_await fail_after_local_error(session);
             co_return false;
         }
+        if (refuse_if_canceled(client)) co_return false;
         prepare_and_describe(session, server, *wanted);
         const auto statement = *wanted;  // the request stays valid even if the client disconnects
-        const auto prepared = co_await finish_internal(session, server);
+        const auto prepared = co_await finish_cancelable(session, server);
         if (client.is_over()) co_return false;
         if (server.is_broken()) co_return true;
+        if (!prepared && refuse_if_canceled(client)) {
+            server.statements[statement.link_name()] = {.id = unknown_statement};
+            co_return false;
+        }
         if (!prepared && may_fail_in_request(session, statement)) {
             server.statements.erase(statement.link_name());
             failed.push_back(statement.id);

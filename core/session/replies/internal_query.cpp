@@ -38,6 +38,27 @@ task<bool> confirm_facts(session_state& session)
     co_return catalog.is_unchanged_since(session.work().transaction_began);
 }
 
+task<query_result> await_replies(session_state& session, server_connection& server,
+                                 query_purpose purpose, bool passes_cancel)
+{
+    auto& client = session.client;
+    const auto began = client.worker.loop.now();
+    runtime::deadline grace{client.events, event_pause};
+    const auto is_late = [&] {
+        if (client.wants_cancel && std::exchange(passes_cancel, false))
+            session.checkout.cancel(server);
+        if (!client.is_served) return client.is_timed_out();
+        // If the client has disconnected, give the query another second, so that the server
+        // connection stays reusable.
+        if (client.is_gone && !grace.is_armed() && !grace.has_passed())
+            client.worker.loop.arm(grace, std::chrono::seconds{1});
+        return grace.has_passed();
+    };
+    auto result = co_await collect_result(session, server, interruption::termination, is_late);
+    session.cluster().counters.count_internal(purpose, client.worker.loop.now() - began);
+    co_return result;
+}
+
 }  // namespace
 
 task<query_result> collect_result(session_state& session, server_connection& server,
@@ -61,19 +82,13 @@ task<query_result> collect_result(session_state& session, server_connection& ser
 task<query_result> finish_internal(session_state& session, server_connection& server,
                                    query_purpose purpose)
 {
-    auto& client = session.client;
-    const auto began = client.worker.loop.now();
-    runtime::deadline grace{client.events, event_pause};
-    const auto is_late = [&] {
-        if (!client.is_served) return client.is_timed_out();
-        // If the client has disconnected, give the query another second, so that the server
-        // connection stays reusable.
-        if (client.is_gone && !grace.is_armed() && !grace.has_passed())
-            client.worker.loop.arm(grace, std::chrono::seconds{1});
-        return grace.has_passed();
-    };
-    auto result = co_await collect_result(session, server, interruption::termination, is_late);
-    session.cluster().counters.count_internal(purpose, client.worker.loop.now() - began);
+    return await_replies(session, server, purpose, false);
+}
+
+task<query_result> finish_cancelable(session_state& session, server_connection& server)
+{
+    auto result = co_await await_replies(session, server, query_purpose::session_setup, true);
+    co_await session.checkout.wait_for_cancels(server, interruption::termination);
     co_return result;
 }
 

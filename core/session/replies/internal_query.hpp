@@ -23,6 +23,9 @@ runtime::task<query_result> collect_result(session_state& session, server_connec
 /// Waits for all internal replies, and counts their time.
 runtime::task<query_result> finish_internal(session_state& session, server_connection& server,
                                             query_purpose purpose = query_purpose::session_setup);
+/// Does the same for messages that can wait for a lock. It passes the client's cancel request on,
+/// which stays pending.
+runtime::task<query_result> finish_cancelable(session_state& session, server_connection& server);
 /// Runs a query and waits for its end.
 runtime::task<query_result> run_internal(session_state& session, server_connection& server,
                                          std::string_view sql,

@@ -1,5 +1,7 @@
 """A cancel request stops the statement that runs, wherever it runs, and never another one."""
 
+import itertools
+
 import harness
 import wire
 from gate import Gate
@@ -54,6 +56,29 @@ def test_inside_a_transaction_it_fails_the_transaction(cluster):
             assert client.answer().status == "E"
             assert client.query("COMMIT").tags == ["ROLLBACK"]
         assert cluster.primary.one("SELECT count(*) FROM t WHERE i = 2") == 0
+
+
+def test_a_statement_is_canceled_while_its_replay_waits_for_a_lock(cluster):
+    """In transaction pooling, a prepared statement is prepared again on a connection that lacks it."""
+    forms = [(wire.query("PREPARE p AS SELECT i FROM t LIMIT 1"), wire.query("EXECUTE p")),
+             (wire.parse("SELECT i FROM t LIMIT 1", "p") + wire.describe_statement("p") + wire.SYNC,
+              wire.bind(statement="p") + wire.execute() + wire.SYNC)]
+    for (preparation, execution), status in itertools.product(forms, "IE"):
+        with Gate(cluster, weights=(1, 0), pool_mode="transaction") as gate, gate.wire() as client, \
+                gate.wire() as migration:
+            assert not client.ask(preparation).error
+            gate.barrier()
+            migration.query("BEGIN; LOCK t")  # on the connection that has the statement
+            if status == "E":
+                client.query("BEGIN; SELECT 1")
+            client.send(execution)
+            cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
+            cancel(gate, client.pid, client.secret)
+            answer = client.answer()
+            assert (answer.error["C"], answer.status) == ("57014", status)
+            migration.query("ROLLBACK")
+            client.query("ROLLBACK")
+            assert len(client.ask(execution).rows) == 1
 
 
 def test_a_copy_is_cancelled(cluster):
