@@ -130,7 +130,7 @@ void session_tracker::note_end(const statement_facts& facts, bool writes)
         request_.is_open = true;
     } else if (ends_transaction(facts.kind)) {
         if (facts.kind != sk::rollback) request_.may_commit = true;
-        request_.is_open = facts.chain;
+        request_.is_open &= facts.chain;  // AND CHAIN fails outside a block
         request_.has_sent_end = true;
     } else if (facts.kind == sk::unparsed || facts.kind == sk::commit_prepared) {
         request_.may_commit = true;

@@ -178,6 +178,9 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
                               : text.substr(0, text.find('\0'));
     const bool is_last = !work.request.facts || work.progress.has_embedded_query ||
                          work.progress.statement_index + 1 >= work.request.facts->statements.size();
+    // After an error the server may skip an embedded Query, and wait for a Sync.
+    const bool may_need_client =
+        work.progress.is_open_ended() || (header.type == 'E' && work.progress.has_embedded_query);
     auto next = work.progress.commit_wait;
     const auto action =
         next.on({.type = header.type,
@@ -186,7 +189,7 @@ bool inspect_commit_reply(session_state& session, std::span<const std::byte> ear
                  .answers_sync = reply.kind == protocol::expected_kind::sync,
                  .has_failed = work.progress.has_failed(),
                  .ends_procedure = header.type == 'E' && is_procedure(work, reply),
-                 .can_wait = !work.progress.is_open_ended() && !has_queued(work) &&
+                 .can_wait = !may_need_client && !has_queued(work) &&
                              work.held.size() + header.total() <= unconfirmed_bytes_max});
     if (!was_holding && action == commit_wait::action::pass) return false;
 
