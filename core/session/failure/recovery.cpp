@@ -26,6 +26,7 @@ void forget_transaction(session_state& session)
 {
     session.record.tracker.lost_transaction();
     session.record.settings.rolled_back();
+    session.client.roll_back_parameters();
     session.work().portals.close_all();
     for (const auto& each : session.checkout.connections) {
         if (each->residue.has(residue::read_transaction))
@@ -203,11 +204,19 @@ task<bool> ensure_transaction_failed(session_state& session)
         (void)session.transaction.take_end();
         co_return true;
     }
-    if (co_await fail_transaction(session)) co_return true;
+    // The error undoes the transaction's settings in place of one of the client's own.
+    session.work().internal.report_parameters(true);
+    const bool has_failed = co_await fail_transaction(session);
+    session.work().internal.report_parameters(false);
+    if (has_failed) co_return true;
     auto* const primary = session.checkout.main_connection();
-    if (session.client.is_over() || session.transaction.status() == 'I' ||
-        has_unmovable_state(session) || !primary || !primary->is_broken())
+    if (session.client.is_over() || !primary || !primary->is_broken()) co_return false;
+    if (has_unmovable_state(session)) {
+        session.client.send_fatal(
+            state_lost_error(session.checkout, session.pinning, primary->node()));
         co_return false;
+    }
+    if (session.transaction.status() == 'I') co_return false;
     drop_connection(session, *primary);
     lose_transaction(session);
     co_return true;

@@ -255,6 +255,7 @@ void roll_back_open_segments(session_state& session)
     std::erase_if(session.checkout.connections,
                   [](const auto& each) { return each->ledger.awaits_sync(); });
     session.record.settings.rolled_back();
+    session.client.roll_back_parameters();
     session.record.tracker.lost_transaction();
     session.work().portals.close_all();
 }

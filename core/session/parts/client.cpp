@@ -46,23 +46,54 @@ const rules_ptr& client::rules() const
 
 void client::join(std::shared_ptr<core::pool> new_pool, std::string_view startup_application_name)
 {
-    auto names =
-        startup_application_name == new_pool->application_name
-            ? nullptr
-            : std::make_unique<application_names>(application_names{
-                  std::string{startup_application_name}, std::string{startup_application_name}});
+    if (reported_ || startup_application_name != new_pool->application_name) {
+        auto& own = own_values();
+        own.startup_application_name = startup_application_name;
+        own.application_name = own.startup_application_name;
+    }
     pool = std::move(new_pool);
-    names_ = std::move(names);
+    drop_values_of_pool();
+}
+
+client::reported_values& client::own_values()
+{
+    if (!reported_) {
+        const std::string name{pool_application_name()};
+        reported_ = std::make_unique<reported_values>(name, name);
+    }
+    return *reported_;
+}
+
+void client::drop_values_of_pool()
+{
+    if (reported_ && reported_->startup_application_name == pool->application_name &&
+        reported_->application_name == pool->application_name && reported_->others.is_empty())
+        reported_.reset();
 }
 
 void client::set_application_name(std::string_view value)
 {
     if (value == application_name()) return;
-    if (!names_)
-        names_ = std::make_unique<application_names>(application_names{pool->application_name, {}});
-    names_->now = value;
-    if (names_->at_start == pool->application_name && names_->now == pool->application_name)
-        names_.reset();
+    own_values().application_name = value;
+    drop_values_of_pool();
+}
+
+void client::change_parameter(std::string_view name, std::string_view value,
+                              std::string_view at_login)
+{
+    own_values().others.change(name, value, at_login);
+    note_parameter(name, value);
+}
+
+void client::roll_back_parameters()
+{
+    if (!reported_ || is_over() || has_sent_fatal) return;
+    protocol::message_buffer out;
+    reported_->others.roll_back([&](std::string_view name, std::string_view value) {
+        note_parameter(name, value);
+        out.parameter_status(name, value);
+    });
+    send_between_messages(out.bytes());
 }
 
 void client::note_parameter(std::string_view name, std::string_view value)

@@ -17,6 +17,7 @@
 #include "core/session/worker/hosted_session.hpp"
 #include "core/session/worker/worker_context.hpp"
 #include "core/settings/own_settings.hpp"
+#include "core/settings/reported_parameters.hpp"
 #include "core/statistics/session_stats.hpp"
 #include "protocol/message.hpp"
 #include "protocol/pg_error.hpp"
@@ -151,15 +152,25 @@ public:
     /// Return application_name as the client knows it now, and as it was at login.
     std::string_view application_name() const
     {
-        return names_ ? names_->now : pool_application_name();
+        return reported_ ? reported_->application_name : pool_application_name();
     }
     std::string_view startup_application_name() const
     {
-        return names_ ? names_->at_start : pool_application_name();
+        return reported_ ? reported_->startup_application_name : pool_application_name();
     }
     void set_application_name(std::string_view value);
     /// Applies a ParameterStatus. Some settings change how SQL is parsed.
     void note_parameter(std::string_view name, std::string_view value);
+    /// Does the same after the login, when the end of the transaction may undo the change.
+    void change_parameter(std::string_view name, std::string_view value, std::string_view at_login);
+    /// Records that the parameters stay as they are if the transaction is lost.
+    void commit_parameters()
+    {
+        if (reported_) [[unlikely]]
+            reported_->others.commit();
+    }
+    /// Sends the ParameterStatus messages that a server would have sent after a rollback.
+    void roll_back_parameters();
     /// Returns the host for log lines and SHOW: its name if log_hostname is on.
     const std::string& peer_name() const
     {
@@ -324,10 +335,13 @@ private:
     [[gnu::noinline]] bool write_output();
     std::optional<wait_result> find_interruption(interruption ends_at) const;
 
-    struct application_names {
-        std::string at_start;
-        std::string now;
+    struct reported_values {
+        std::string startup_application_name;
+        std::string application_name;
+        reported_parameters others{};
     };
+    reported_values& own_values();
+    void drop_values_of_pool();
 
     std::string_view pool_application_name() const
     {
@@ -338,6 +352,7 @@ private:
         return (figures ? figures->sessions
                         : worker.figures.sessions)[static_cast<std::size_t>(activity)];
     }
+    void send_between_messages(std::span<const std::byte> messages);
     bool wants_notice(config::message_level level) const;
     void log_messages(std::span<const std::byte> bytes);
     void log_message(char type, std::span<const std::byte> body, bool is_whole);
@@ -349,7 +364,7 @@ private:
     bool is_watching_view_ = false;
     bool is_idle_limit_ = false;                 // timeout_ belongs to idle_time, and ends no wait
     cluster_context* cluster_ = nullptr;         // null before the startup message
-    std::unique_ptr<application_names> names_;   // null if both equal the pool's application_name
+    std::unique_ptr<reported_values> reported_;  // null if all are those of the pool
     std::unique_ptr<std::string> held_notices_;  // null if no notice is waiting
     std::unique_ptr<protocol::pg_error> refusal_;
     std::unique_ptr<const std::string> end_reason_;

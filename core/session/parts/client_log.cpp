@@ -88,10 +88,15 @@ void client::notify(config::message_level level, protocol::pg_error notice)
     if (!wants_notice(level)) return;
     notice.severity = runtime::log::severity_word(level);
     protocol::message_buffer out;
-    out.notice_response(notice);
-    if (!is_mid_message) return send(out.bytes());
+    if (!is_mid_message || !held_notices_ || held_notices_->size() < held_bytes_max)
+        send_between_messages(out.notice_response(notice).bytes());
+}
+
+void client::send_between_messages(std::span<const std::byte> messages)
+{
+    if (!is_mid_message) return send(messages);
     if (!held_notices_) held_notices_ = std::make_unique<std::string>();
-    if (held_notices_->size() < held_bytes_max) *held_notices_ += protocol::as_text(out.bytes());
+    *held_notices_ += protocol::as_text(messages);
 }
 
 void client::release_notices()

@@ -254,6 +254,9 @@ bool apply_transaction_status(session_state& session, server_connection& server,
 
     const auto version_before = record.settings.version();
     if (status == 'I') end_for_portals_and_settings(record.settings, work);
+    // A server reports only the final values of a request that ends one transaction and sets
+    // parameters in the next.
+    if (outcome.has_ended && !record.settings.has_uncommitted()) client.commit_parameters();
     const bool needs_check = end_for_catalog(session, server, outcome);
     if (outcome.has_ended && !needs_check) session.writes.release_cache();
 

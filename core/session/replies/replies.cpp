@@ -191,16 +191,20 @@ bool on_parameter(session_state& session, server_connection& server,
     const auto& internal = session.work().internal;
     if ((internal.is_reading() || is_internal_reply) && !internal.reports_parameters())
         return false;
-    session.client.note_parameter(parameter->name, parameter->value);
     session.transaction.require_primary();  // it reports the setting at transaction end
     session.work().commit.has_reported_parameter = true;
     if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
         parameter->name == "IntervalStyle")
         note_text_setting_changed(session.record, session.checkout);
-    const bool is_main = &server == session.checkout.main_connection();
     const bool reveals_standby =
         parameter->name == "in_hot_standby" || parameter->name == "default_transaction_read_only";
-    return is_main || !reveals_standby;
+    if (reveals_standby && &server != session.checkout.main_connection()) return false;
+    const auto at_login = std::ranges::find(server.parameters, parameter->name,
+                                            &protocol::startup_parameters::value_type::first);
+    session.client.change_parameter(parameter->name, parameter->value,
+                                    at_login == server.parameters.end() ? parameter->value
+                                                                        : at_login->second);
+    return true;
 }
 
 /// Applies the effects of a completed statement to the session.

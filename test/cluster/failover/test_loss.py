@@ -263,6 +263,26 @@ def test_a_write_with_a_long_parameter_waits_for_the_primary():
         assert client.ask(bind("x" * 1_000_000, statement="long"), execute(), SYNC).error["C"] == "57P03"
 
 
+def test_a_write_after_a_read_of_a_new_table_waits_for_the_primary():
+    with cluster_and_proxy(auto_promote="off", failover_hold_timeout=1, catalog_wait_timeout=0) as (cluster, gate):
+        client = connect_and_run(gate)
+        cluster.primary.stop(signal.SIGKILL)
+        batch = parse_bind_execute("SELECT count(*) FROM g") + parse_bind_execute("INSERT INTO t VALUES (1)")
+        assert client.ask(batch, SYNC).error["C"] == "57P03"
+
+
+def reported_parameters(*answers) -> dict[str, str]:
+    return dict(each.body.decode().split("\0")[:2] for answer in answers for each in answer.messages if each.kind == "S")
+
+
+def test_the_parameters_that_a_lost_transaction_had_set_are_reported_as_restored():
+    with client_after_failover("SET TimeZone = 'Asia/Tokyo'", *UNCOMMITTED_WRITE, "SET TimeZone = 'Europe/Rome'",
+                               "SET LOCAL standard_conforming_strings = off") as client:
+        assert reported_parameters(client.query("SELECT 1"), client.query("ROLLBACK")) == {
+            "TimeZone": "Asia/Tokyo", "standard_conforming_strings": "on"}
+        assert client.query("SHOW TimeZone").one == "Asia/Tokyo"
+
+
 def test_a_result_ends_with_an_error_between_two_rows():
     with cluster_and_proxy(weights=(1, 0)) as (cluster, gate):
         client = connect_and_run(gate)

@@ -1,0 +1,49 @@
+#pragma once
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// Follows the ParameterStatus messages that a client receives after its login. A server reports
+/// what a rollback restores; this class does so for a transaction that is lost. No I/O.
+class reported_parameters {
+public:
+    bool is_empty() const { return changed_.empty(); }
+
+    /// `at_login` is the value before the first change.
+    void change(std::string_view name, std::string_view value, std::string_view at_login)
+    {
+        auto known = std::ranges::find(changed_, name, &parameter::name);
+        if (known == changed_.end())
+            known = changed_.insert(known, {std::string{name}, {}, std::string{at_login}});
+        known->now = value;
+    }
+    /// Records that the current values outlast a rollback.
+    void commit()
+    {
+        for (auto& each : changed_) each.committed = each.now;
+    }
+    /// Calls `report` with the name and the value of each parameter that a rollback restores.
+    template <class Report>
+    void roll_back(Report report)
+    {
+        for (auto& each : changed_) {
+            if (each.now == each.committed) continue;
+            each.now = each.committed;
+            report(each.name, each.now);
+        }
+    }
+
+private:
+    struct parameter {
+        std::string name;
+        std::string now;
+        std::string committed;
+    };
+    std::vector<parameter> changed_;
+};
+
+}  // namespace pgtorii::core
