@@ -183,6 +183,7 @@ task<server_connection*> retry_on_primary(session_state& session, const request_
                                   ? routing::reason::remembered_write
                                   : routing::reason::no_standby;
     }
+    if (work.retry_buffer.was_rejected_as_write()) work.reads.forbid_replay();
     work.timer.retry(session.now());
     enter_request(work);
     work.progress.send_to(server->node());

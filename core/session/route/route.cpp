@@ -83,9 +83,11 @@ void add_transaction_traits(session_state& session, std::string_view sql, bool i
         settings.causal_reads == config::causality::off && !settings.load_balance_after_set_config)
         traits.transaction_written = traits.transaction_has_only_set = true;
     const auto& first = work.request.facts->first();
-    // Later reads must see what the statement writes.
-    if (traits.is_remembered_write && first.kind != routing::statement_kind::explain_route)
+    // Later reads must see what the statement writes, and a move would lose it.
+    if (traits.is_remembered_write && first.kind != routing::statement_kind::explain_route) {
         tracker.keep_transaction();
+        session.work().reads.forbid_replay();
+    }
     if (first.destination == routing::destination::all || routing::writes_rows(first) ||
         traits.balanced_node == session.transaction.node())
         return;
