@@ -64,7 +64,7 @@ def test_a_statement_is_canceled_while_its_replay_waits_for_a_lock(cluster):
              (wire.parse("SELECT i FROM t LIMIT 1", "p") + wire.describe_statement("p") + wire.SYNC,
               wire.bind(statement="p") + wire.execute() + wire.SYNC)]
     for (preparation, execution), status in itertools.product(forms, "IE"):
-        with Gate(cluster, weights=(1, 0), pool_mode="transaction") as gate, gate.wire() as client, \
+        with Gate(cluster, weights=(1, 0, 0), pool_mode="transaction") as gate, gate.wire() as client, \
                 gate.wire() as migration:
             assert not client.ask(preparation).error
             gate.barrier()
