@@ -1,52 +1,42 @@
 #pragma once
 
-#include "core/commit/commit_rule.hpp"
 #include "protocol/byte_reader.hpp"
-#include "protocol/message.hpp"
 #include "protocol/writer.hpp"
+#include "routing/sql/lexer.hpp"
+#include "test/unit/core/session/model_engine.hpp"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
-#include <optional>
-#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-// A model of PostgreSQL's transactions and protocol, for a few statements. It tests pgtorii's
-// logic, and is no authority on what PostgreSQL does.
-//
-//     INSERT INTO t VALUES (7)    adds the row 7
-//     SELECT 7                    returns "7|work_mem|the visible rows"
-//     PREPARE p7 AS SELECT 7      prepares that for EXECUTE p7
-
 namespace pgtorii::core::model {
 
-/// The data of all servers. Replication takes no time.
-struct database {
-    std::multiset<std::string> rows;
-    std::vector<std::string> transactions;  ///< The status of each, by its ID less one.
+/// A cancel request that has not reached its process yet. It gives a later statement SQLSTATE
+/// 57000, so that no test mistakes that for the cancellation that was meant.
+enum class stray_cancel : std::uint8_t {
+    none,
+    slow,       ///< The request that it is meant for still runs.
+    overtaken,  ///< It hits the next read or write.
+    lost,       ///< It hits the next read or write of another client.
 };
 
-enum class role : std::uint8_t { primary, standby, promoted };
-
-/// Returns the text between `before` and the next `after`.
-inline std::string text_between(std::string_view text, std::string_view before, char after)
-{
-    text.remove_prefix(text.find(before) + before.size());
-    return std::string{text.substr(0, text.find(after))};
-}
-
-/// A server process. No I/O: it takes one message at a time, and buffers its replies.
+/// A server process, which speaks the protocol for an engine. No I/O: it takes one message at a
+/// time, and buffers its replies.
 class backend {
 public:
-    backend(database& data, const role& server) : data_(data), server_(server) {}
-    ~backend() { end_transaction(false); }
+    /// While `blocks_next` is true, the next read or write waits for a cancel request.
+    backend(database& data, const role& server, bool& blocks_next)
+        : engine_(data, server),
+          blocks_next_(blocks_next)
+    {
+    }
+    ~backend() { engine_.roll_back(); }
     backend(const backend&) = delete;
     backend& operator=(const backend&) = delete;
 
@@ -55,26 +45,33 @@ public:
     {
         if (is_skipping_ && type != 'S') return false;
         if (type == 'Q') run_query(next_string(body));
-        if (type == 'Q' || type == 'S') {
-            if (!is_in_block_) end_transaction(!has_failed_);
-            is_skipping_ = is_canceled_ = false;
-            replies_.ready_for_query(!is_in_block_ ? 'I' : has_failed_ ? 'E' : 'T');
-        } else if (type != 'H') {
+        is_ready_ = type == 'Q' || type == 'S';
+        if (is_ready_)
+            send_ready();
+        else if (type != 'H')
             is_skipping_ = !take_extended(type, body);
-        }
-        return is_skipping_ || type == 'Q' || type == 'S' || type == 'H';
+        return is_skipping_ || is_ready_ || type == 'H';
     }
     std::vector<std::byte> take_replies() { return replies_.take(); }
-    /// Makes the next statement of the current request fail.
-    void cancel() { is_canceled_ = true; }
-    bool is_in_transaction() const { return is_in_block_ || xid_ != 0; }
+
+    /// Returns true while only a cancel request lets the process go on. Its replies are already
+    /// those that follow that request.
+    bool is_blocked() const { return is_blocked_; }
+    /// Ends such a wait, or else makes the next statement of the current request fail.
+    void cancel() { is_canceled_ = !std::exchange(is_blocked_, false); }
+    void set_stray_cancel(stray_cancel state) { stray_cancel_ = state; }
+    /// Records that the process has answered all that was sent to it.
+    void note_no_input()
+    {
+        if (is_ready_ && stray_cancel_ == stray_cancel::slow)
+            stray_cancel_ = stray_cancel::overtaken;
+    }
+    const engine& state() const { return engine_; }
 
 private:
-    /// What a rollback restores.
-    struct state {
-        std::vector<std::string> new_rows;
-        std::string work_mem = "default";
-        std::optional<std::string> local_work_mem;
+    struct portal {
+        std::string sql;
+        std::string parameter;
     };
 
     static std::string next_string(std::string_view& body)
@@ -83,35 +80,69 @@ private:
         body.remove_prefix(text.size() + 1);
         return text;
     }
-    static bool returns_rows(std::string_view sql)
+    /// Returns the first of the 32-bit numbers that follow a count, or zero if there is none.
+    static std::uint32_t first_after_count(std::string_view body)
     {
-        return sql.starts_with("SELECT") || sql.starts_with("SHOW") || sql.starts_with("EXECUTE");
+        const auto* const bytes = std::as_bytes(std::span{body}).data();
+        return protocol::read_uint16(bytes) == 0 ? 0 : protocol::read_uint32(bytes + 2);
     }
 
-    bool fail(const char* sqlstate)
+    /// Reports an SQLSTATE, if there is one. Returns true if there is none.
+    bool succeeds(const std::string& sqlstate)
     {
+        if (engine_.take_unconfirmed_commit()) {
+            replies_.notice_response(
+                {.severity = "WARNING",
+                 .sqlstate = "01000",
+                 .message = "canceling wait for synchronous replication due to user request",
+                 .others = protocol::source_fields("syncrep.c", "1", "SyncRepWaitForLSN")});
+            is_blocked_ = true;
+        }
+        if (sqlstate.empty()) return true;
         replies_.error_response({.sqlstate = sqlstate, .message = "the model has failed"});
-        has_failed_ = true;
+        engine_.fail();
         return false;
     }
-    bool is_refused(std::string_view sql)
+
+    bool gets_locks(std::string_view sql)
     {
-        if (sql.starts_with("pgtorii:")) return !fail("42601");
-        const bool may_run =
-            !has_failed_ || sql.starts_with("ROLLBACK") || sql == "ABORT" || sql == "COMMIT";
-        return !may_run && !fail("25P02");
+        if (!is_read_or_write(sql) || !std::exchange(blocks_next_, false)) return true;
+        is_blocked_ = true;
+        return succeeds("57014");
+    }
+
+    void send_ready()
+    {
+        if (!succeeds(engine_.end_request())) engine_.roll_back();
+        if (engine_.status() == 'I') portals_.clear();
+        is_skipping_ = is_canceled_ = false;
+        if (const auto zone = engine_.setting("TimeZone"); std::exchange(time_zone_, zone) != zone)
+            replies_.parameter_status("TimeZone", zone);
+        replies_.ready_for_query(engine_.status());
     }
 
     void run_query(std::string_view text)
     {
-        statements_.erase("");
+        engine_.statements.erase("");
         portals_.erase("");
-        if (text.empty()) replies_.head('I', 4);
-        while (!text.empty()) {
-            auto sql = text.substr(0, text.find(';'));
-            text.remove_prefix(std::min(sql.size() + 1, text.size()));
-            sql.remove_prefix(sql.find_first_not_of(" \n"));
-            if (!run(sql.substr(0, sql.find_last_not_of(" \n") + 1), true)) return;
+        std::vector<std::string_view> statements;
+        routing::lexer tokens{text};
+        const char* start = nullptr;
+        for (bool is_end = false; !is_end;) {
+            const auto next = tokens.next();
+            is_end = next.kind == routing::token_kind::end;
+            if (!is_end && next.text != ";") {
+                if (!start) start = next.text.data();
+            } else if (start) {
+                const std::string_view sql{start,
+                                           is_end ? text.data() + text.size() : next.text.data()};
+                statements.push_back(sql.substr(0, sql.find_last_not_of(" \n") + 1));
+                start = nullptr;
+            }
+        }
+        if (statements.empty()) replies_.head('I', 4);
+        for (const auto& each : statements) {
+            if (!run({std::string{each}, {}}, true, &each == &statements.back())) return;
         }
     }
 
@@ -120,154 +151,87 @@ private:
         const bool names_portal = type == 'E' || ((type == 'D' || type == 'C') && body[0] == 'P');
         if (type == 'D' || type == 'C') body.remove_prefix(1);
         const auto name = next_string(body);
-        auto& objects = names_portal ? portals_ : statements_;
+        auto& statements = engine_.statements;
         if (type == 'C') {
-            objects.erase(name);
+            names_portal ? portals_.erase(name) : statements.erase(name);
             replies_.close_complete();
             return true;
         }
-        if (type == 'P') {
-            const auto sql = next_string(body);
-            if (is_refused(sql)) return false;
-            if (!name.empty() && statements_.contains(name)) return fail("42P05");
-            statements_[name] = sql;
-            replies_.parse_complete();
+        if (type == 'P') return parse(name, body);
+        if (names_portal) {
+            if (!portals_.contains(name)) return succeeds("34000");
+            if (type == 'E') return run(portal{portals_[name]}, false, false);
+            describe(portals_[name].sql);
             return true;
         }
-        const auto found = objects.find(type == 'B' ? next_string(body) : name);
-        if (found == objects.end()) return fail(names_portal ? "34000" : "26000");
-        const auto sql = found->second;
-        if (type == 'E') return run(sql, false);
-        if (type == 'B') {
-            if (is_refused(sql)) return false;
-            portals_[name] = sql;
-            replies_.bind_complete();
-            return true;
-        }
-        if (!names_portal) replies_.parameter_description({});
-        returns_rows(sql) ? replies_.row_description({"value"}) : replies_.head('n', 4);
+        const auto found = statements.find(type == 'B' ? next_string(body) : name);
+        if (found == statements.end()) return succeeds("26000");
+        if (type == 'B') return bind(name, found->second, body);
+        const auto& declared = found->second.parameter_type;
+        replies_.parameter_description({&declared, declared == 0 ? 0U : 1U});
+        describe(found->second.sql);
         return true;
     }
 
-    bool run(std::string_view sql, bool describes)
+    bool parse(const std::string& name, std::string_view body)
     {
-        if (is_refused(sql)) return false;
-        if (std::exchange(is_canceled_, false)) return fail("57014");
-        if (sql.starts_with("EXECUTE")) {
-            const auto prepared = statements_.find(text_between(sql, " ", ' '));
-            if (prepared == statements_.end()) return fail("26000");
-            const std::string_view text = prepared->second;
-            return run(text.substr(text.find("SELECT")), describes);
-        }
-        if (returns_rows(sql)) {
-            const auto row = select(sql);
-            if (row.empty()) return fail("0A000");
-            if (describes) replies_.row_description({"value"});
-            replies_.data_row(row).command_complete(sql[1] == 'E' ? "SELECT 1" : "SHOW");
-            return true;
-        }
-        std::string tag{sql.substr(0, sql.find(' '))};
-        if (tag == "INSERT") {
-            if (server_ == role::standby) return fail("25006");
-            if (xid_ == 0) xid_ = begin_writing();
-            now_.new_rows.push_back(text_between(sql, "(", ')'));
-            tag = "INSERT 0 1";
-        } else if (tag == "PREPARE") {
-            if (!statements_.emplace(text_between(sql, " ", ' '), sql).second) return fail("42P05");
-        } else if (!control_transaction(sql, tag)) {
-            return fail("3B001");
-        }
-        change_settings(sql);
-        replies_.command_complete(tag);
+        auto sql = next_string(body);
+        sql.erase(0, sql.find_first_not_of(' '));
+        if (name.empty()) engine_.statements.erase(name);
+        if (!succeeds(engine_.refusal_of(sql)) || !gets_locks(sql)) return false;
+        if (!engine_.statements.emplace(name, prepared_text{sql, first_after_count(body)}).second)
+            return succeeds("42P05");
+        replies_.parse_complete();
         return true;
     }
 
-    /// Returns false if a savepoint does not exist.
-    bool control_transaction(std::string_view sql, std::string& tag)
+    /// A parameter with a declared type becomes a constant of the statement: 5::int4.
+    bool bind(const std::string& name, const prepared_text& statement, std::string_view body)
     {
-        const auto name = std::string{sql.substr(sql.rfind(' ') + 1)};
-        const auto savepoint = name.starts_with('"') ? text_between(name, "\"", '"') : name;
-        if (tag == "BEGIN") is_in_block_ = true;
-        if (tag == "SAVEPOINT") savepoints_[savepoint] = now_;
-        if (sql.starts_with("ROLLBACK TO")) {
-            if (!savepoints_.contains(savepoint)) return false;
-            now_ = savepoints_[savepoint];
-            has_failed_ = false;
-        } else if (tag == "COMMIT" || tag == "ROLLBACK" || tag == "ABORT") {
-            if (has_failed_ || tag == "ABORT") tag = "ROLLBACK";
-            end_transaction(tag == "COMMIT");
-        }
+        if (!succeeds(engine_.refusal_of(statement.sql))) return false;
+        body.remove_prefix(2);  // no parameter has a format code
+        const auto length = first_after_count(body);
+        portal made{statement.sql, length == 0 ? "" : std::string{body.substr(6, length)}};
+        if (statement.parameter_type != 0)
+            made.sql.replace(
+                made.sql.find("$1"), 2,
+                fmt::format("{}::int{}", made.parameter, statement.parameter_type == 23 ? 4 : 8));
+        portals_[name] = std::move(made);
+        replies_.bind_complete();
         return true;
     }
 
-    void change_settings(std::string_view sql)
+    void describe(std::string_view sql)
     {
-        if (sql.starts_with("SET work_mem")) now_.work_mem = text_between(sql, "'", '\'');
-        if (sql.starts_with("SET LOCAL work_mem"))
-            now_.local_work_mem = text_between(sql, "'", '\'');
-        if (sql == "RESET ALL" || sql == "RESET work_mem" || sql == "DISCARD ALL")
-            now_.work_mem = state{}.work_mem;
-        if (sql == "DISCARD ALL" || sql == "DEALLOCATE ALL") statements_.clear();
+        engine::returns_rows(sql) ? replies_.row_description({"value"}) : replies_.head('n', 4);
     }
 
-    /// Returns no columns for a query that the model does not know.
-    std::vector<std::string> select(std::string_view sql) const
+    /// A Query commits before the CommandComplete of its last statement.
+    bool run(const portal& what, bool is_query, bool ends_query)
     {
-        const auto mentions = [sql](std::string_view text) { return sql.find(text) != sql.npos; };
-        if (sql.starts_with("SHOW") && mentions("isolation")) return {"read committed"};
-        // The statements of login_query. The role has no defaults.
-        if (sql.starts_with("SELECT 'results'")) return {"results", "read committed", ""};
-        if (sql.starts_with("SELECT 'default'") || sql.starts_with("SELECT kind"))
-            return {"", "", ""};
-        if (sql.starts_with("SELECT '")) return {text_between(sql, "'", '\''), "10", ""};
-        if (sql == primary_run::sql())
-            return {server_ == role::promoted ? "1 2 10 0/FFFF 5 0 30 1 1"
-                                              : "1 1 10 0/0 5 0 20 0 1"};
-        if (sql == commit_mark::sql)
-            return {xid_ == 0 ? "" : std::to_string(xid_), xid_ == 0 ? "" : "0/1"};
-        if (mentions("txid_status("))
-            return {"fff" +
-                    data_.transactions.at(std::stoul(text_between(sql, "txid_status(", ')')) - 1)};
-        if (mentions("pg_logical_emit_message(")) return {"0/2"};
-        const auto number = sql.substr(sql.find(' ') + 1);
-        if (number.find_first_not_of("0123456789") != sql.npos) return {};
-        auto rows = data_.rows;
-        rows.insert(now_.new_rows.begin(), now_.new_rows.end());
-        return {fmt::format("{}|{}|{}", number, now_.local_work_mem.value_or(now_.work_mem),
-                            fmt::join(rows, ","))};
+        if (!succeeds(engine_.refusal_of(what.sql)) || !gets_locks(what.sql)) return false;
+        if (std::exchange(is_canceled_, false)) return succeeds("57014");
+        if ((stray_cancel_ == stray_cancel::overtaken && is_read_or_write(what.sql)) ||
+            (stray_cancel_ == stray_cancel::lost && is_of_other_client(what.sql)))
+            return succeeds("57000");
+        const auto done = engine_.run(what.sql, what.parameter);
+        if (!succeeds(done.sqlstate)) return false;
+        if (is_query && engine::returns_rows(what.sql)) describe(what.sql);
+        for (const auto& each : done.rows) replies_.data_row(each);
+        if (ends_query && !succeeds(engine_.end_request())) return false;
+        replies_.command_complete(done.tag);
+        return true;
     }
 
-    std::size_t begin_writing()
-    {
-        data_.transactions.emplace_back("in progress");
-        return data_.transactions.size();
-    }
-    void end_transaction(bool commits)
-    {
-        if (xid_ != 0) data_.transactions[xid_ - 1] = commits ? "committed" : "aborted";
-        if (commits) {
-            data_.rows.insert(now_.new_rows.begin(), now_.new_rows.end());
-            committed_work_mem_ = now_.work_mem;
-        }
-        now_ = {.new_rows = {}, .work_mem = committed_work_mem_, .local_work_mem = {}};
-        savepoints_.clear();
-        portals_.clear();
-        xid_ = 0;
-        is_in_block_ = has_failed_ = false;
-    }
-
-    database& data_;
-    const role& server_;
+    engine engine_;
+    bool& blocks_next_;
     protocol::message_buffer replies_;
-    std::map<std::string, std::string> statements_;
-    std::map<std::string, std::string> portals_;
-    std::map<std::string, state> savepoints_;
-    state now_;
-    std::string committed_work_mem_ = now_.work_mem;
-    std::size_t xid_ = 0;
-    bool is_in_block_ = false;
-    bool has_failed_ = false;
+    std::map<std::string, portal> portals_;
+    std::string time_zone_ = engine_.setting("TimeZone");  // as last reported
+    stray_cancel stray_cancel_ = stray_cancel::none;
+    bool is_ready_ = true;  // the last message has got a ReadyForQuery
     bool is_skipping_ = false;
+    bool is_blocked_ = false;
     bool is_canceled_ = false;
 };
 

@@ -2,10 +2,14 @@
 
 #include "protocol/writer.hpp"
 
-#include <algorithm>
+#include <fmt/format.h>
+
 #include <cstdint>
-#include <set>
+#include <map>
+#include <optional>
+#include <ranges>
 #include <string>
+#include <string_view>
 #include <vector>
 
 // What a scripted client sends.
@@ -21,31 +25,87 @@ struct script {
     std::string name;
     std::string parameters;  ///< For pgpool.conf.
     std::vector<round> rounds;
+    /// The standby replays only in a pause or, with causal reads, while everything waits.
+    bool has_lag = false;
+    /// A read cannot be retried once the client has a reply to its request.
+    bool may_lose_reads = false;
 };
+
+inline std::string insert(int value)
+{
+    return fmt::format("INSERT INTO t VALUES ({})", value);
+}
+
+inline std::string select(int value)
+{
+    return fmt::format("SELECT {} FROM t", value);
+}
 
 enum class framing : std::uint8_t {
     simple,
     unnamed,
-    prepared,      ///< Each statement is prepared once, under its text.
-    without_sync,  ///< The last statement of a request is a Query, and the others are unnamed.
+    prepared,        ///< Each statement is prepared once, under its text.
+    reused_unnamed,  ///< Likewise, but the last INSERT is the unnamed statement.
+    without_sync,    ///< The last statement of a request is a Query, and the others are unnamed.
 };
 
-/// Encodes a request. `prepared` has the statements that the session has prepared.
-inline void encode(const request& statements, framing form, const std::set<std::string>& prepared,
-                   protocol::message_buffer& out)
-{
-    std::string text;
-    for (const auto& sql : statements) {
-        const auto name = form == framing::prepared ? sql : "";
-        if (form == framing::simple ||
-            (form == framing::without_sync && &sql == &statements.back())) {
-            text += (text.empty() ? "" : "; ") + sql;
-            continue;
+/// Encodes the requests of one session. In the extended protocol, a constant such as 5::int4
+/// becomes a parameter with a declared type.
+class request_encoder {
+public:
+    explicit request_encoder(framing form = framing::simple) : form_(form) {}
+
+    bool ends_with_query() const { return form_ == framing::simple || omits_sync(); }
+    bool omits_sync() const { return form_ == framing::without_sync; }
+
+    /// Returns the request that prepares the statements of a script, or nothing.
+    protocol::message_buffer prepare(const script& played)
+    {
+        protocol::message_buffer out;
+        if (form_ != framing::prepared && form_ != framing::reused_unnamed) return out;
+        std::string last_insert;
+        for (const auto& each : played.rounds) {
+            for (const auto& sql : each | std::views::join) {
+                names_[sql] = sql;
+                if (sql.starts_with("INSERT")) last_insert = sql;
+            }
         }
-        if (!prepared.contains(name)) out.parse(name, sql);
-        out.bind("", name).describe_portal("").execute("");
+        if (form_ == framing::reused_unnamed && !last_insert.empty()) names_[last_insert] = "";
+        for (const auto& [sql, name] : names_) parse(name, sql, out).describe_statement(name);
+        return out.sync();
     }
-    text.empty() ? out.sync() : out.query(text);
-}
+
+    void encode(const request& statements, protocol::message_buffer& out) const
+    {
+        std::string text;
+        for (const auto& sql : statements) {
+            if (form_ == framing::simple || (omits_sync() && &sql == &statements.back())) {
+                text += (text.empty() ? "" : "; ") + sql;
+                continue;
+            }
+            if (names_.empty()) parse("", sql, out);
+            std::vector<std::optional<std::string_view>> parameters;
+            if (const auto cast = sql.find("::int"); cast != std::string::npos)
+                parameters.emplace_back(std::string_view{sql}.substr(cast - 1, 1));
+            out.bind("", names_.empty() ? "" : names_.at(sql), parameters);
+            out.describe_portal("").execute("");
+        }
+        text.empty() ? out.sync() : out.query(text);
+    }
+
+private:
+    static protocol::message_buffer& parse(const std::string& name, std::string sql,
+                                           protocol::message_buffer& out)
+    {
+        const auto cast = sql.find("::int");
+        if (cast == std::string::npos) return out.parse(name, sql);
+        const std::uint32_t type = sql.contains("::int4") ? 23 : 20;
+        return out.parse(name, sql.replace(cast - 1, std::string_view{"5::int4"}.size(), "$1"),
+                         {&type, 1});
+    }
+
+    framing form_;
+    std::map<std::string, std::string> names_;  // of the prepared statements, by their texts
+};
 
 }  // namespace pgtorii::core::model

@@ -1,177 +1,247 @@
 #pragma once
 
-#include "test/unit/core/session/model_backend.hpp"
+#include "test/unit/core/session/model_engine.hpp"
 #include "test/unit/core/session/script.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <deque>
-#include <map>
+#include <ranges>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace pgtorii::core::model {
 
-/// Follows what a client is told, and reports what cannot be true of a single server. No I/O.
+/// Follows what a client is told, and reports what cannot be true of a single server. It runs the
+/// client's statements on an engine of its own, and interrupts them where the client gets an error
+/// that this engine does not raise. No I/O.
 class script_judge {
 public:
-    void sent(const request& statements) { unanswered_.push_back(statements); }
-    bool awaits_replies() const { return !unanswered_.empty(); }
-    bool is_idle() const { return status_ == 'I'; }
-    bool has_failed() const { return !error_.empty(); }
-    const std::set<std::string>& sqlstates() const { return sqlstates_; }
+    /// Which rows a read may return.
+    enum class visibility : std::uint8_t {
+        exact,
+        growing,  ///< Also those that another client commits. They stay once they were seen.
+        any,
+    };
 
-    /// `detail` is the value of a row, a command tag, an SQLSTATE or a transaction status.
+    /// `actual` has the data of the servers, and `rows` what the client must find there at first.
+    script_judge(const database& actual, row_set rows) : actual_(actual)
+    {
+        data_.rows = std::move(rows);
+    }
+    script_judge(const script_judge&) = delete;
+    script_judge& operator=(const script_judge&) = delete;
+
+    void expect(visibility rows) { visibility_ = rows; }
+    void note_fault() { has_fault_ = true; }
+    void sent(const request& statements, bool ends_with_query)
+    {
+        unanswered_.push_back(statements);
+        ends_with_query_ = ends_with_query;
+    }
+    bool awaits_replies() const { return !unanswered_.empty(); }
+    bool is_idle() const { return engine_.status() == 'I'; }
+    bool has_failed() const { return !error_.empty(); }
+    const row_set& committed_rows() const { return data_.rows; }
+    /// Returns the errors that the statements themselves do not explain.
+    const std::set<std::string>& interruptions() const { return interruptions_; }
+
+    /// `detail` is the value of a row or of TimeZone, a command tag, an SQLSTATE or a transaction
+    /// status.
     void received(char type, const std::string& detail)
     {
-        if (type == 'E') {
-            if (detail != "26000" || !executes_unprepared()) sqlstates_.insert(detail);
-            if (!error_.empty() && !unanswered_.empty()) violate("a request has two errors");
-            error_ = detail;
-        } else if (type != 'D' && type != 'C' && type != 'Z') {
-            return;
-        } else if (unanswered_.empty()) {
+        if (type == 'S') time_zone_ = detail;
+        has_warning_ |= type == 'N';
+        if (type == 'E') take_error(detail);
+        if (type != 'D' && type != 'C' && type != 'Z') return;
+        if (unanswered_.empty())
             violate("a reply to no request");
-        } else if (type == 'Z') {
+        else if (type == 'Z')
             end_request(detail.front());
-        } else if (completed_count_ == unanswered_.front().size() || !error_.empty()) {
+        else if (unanswered_.front().empty() || !error_.empty())
             violate("a result after the end of a request");
-        } else if (type == 'D') {
-            check_row(unanswered_.front()[completed_count_], detail);
-        } else {
-            complete(unanswered_.front()[completed_count_++], detail);
-        }
+        else if (type == 'D')
+            rows_.push_back({detail});
+        else
+            complete(detail);
     }
 
+    /// Allows another error in the current request, which a FATAL one can be.
+    void forget_error() { error_.clear(); }
     /// The session has ended. Unanswered requests may have run if `may_have_run`, or if the client
     /// was told that their outcome is unknown.
     void end(bool may_have_run)
     {
-        if (!may_have_run && error_ != "08007") return;
-        bool is_in_block = status_ != 'I';
-        for (const auto& each : unanswered_) {
-            for (const auto& sql : each) {
-                if (sql.starts_with("INSERT")) open_.rows.insert(text_between(sql, "(", ')'));
-                is_in_block = sql == "BEGIN" || (is_in_block && sql != "COMMIT");
-                if (sql == "COMMIT") uncertain_.merge(open_.rows);
-            }
-            if (!is_in_block) uncertain_.merge(open_.rows);
-        }
+        if (may_have_run || error_ == "08007") doubt(true);
     }
 
-    /// Returns the violations, given the rows that the database has in the end.
-    std::vector<std::string> violations(const std::multiset<std::string>& rows) const
+    std::vector<std::string> violations() const { return violations_; }
+    /// Compares the servers' data with what the client was told, once they have nothing more to do.
+    void check_data()
     {
-        auto all = violations_;
-        if (!agrees({rows.begin(), rows.end()}, committed_.rows))
-            all.push_back(fmt::format("the database has [{}], but [{}] were committed",
-                                      fmt::join(rows, ","), fmt::join(committed_.rows, ",")));
-        return all;
+        adopt_doubted_rows();
+        if (actual_.rows != data_.rows)
+            violate(fmt::format("the database has {}, but {} were committed", actual_.rows,
+                                data_.rows));
+        for (const auto& row : actual_.unconfirmed_rows) {
+            if (!doubted_rows_.contains(row))
+                violate("the unconfirmed commit of " + row + " was a success");
+        }
     }
 
 private:
-    struct state {
-        std::set<std::string> rows;
-        std::string work_mem = "default";
-        std::string local_work_mem;
-    };
-
     void violate(std::string what) { violations_.push_back(std::move(what)); }
 
-    /// Returns true if the current request is an EXECUTE whose PREPARE has failed.
-    bool executes_unprepared() const
+    void complete(const std::string& tag)
     {
-        return !has_prepared_ && !unanswered_.empty() &&
-               unanswered_.front().front().starts_with("EXECUTE");
+        auto& rest = unanswered_.front();
+        const auto rows = std::exchange(rows_, {});
+        if (visibility_ == visibility::growing && !rows.empty()) adopt_rows_of(rows[0][0]);
+        const auto expected = engine_.run(rest.front());
+        if (!expected.sqlstate.empty() || tag != expected.tag ||
+            compared(rows) != compared(expected.rows))
+            violate(fmt::format("{} returned {} {} instead of {} {}{}", rest.front(), tag, rows,
+                                expected.tag, expected.rows, expected.sqlstate));
+        rest.erase(rest.begin());
     }
 
-    bool agrees(const std::vector<std::string>& found, const std::set<std::string>& expected) const
+    row_list compared(row_list rows) const
     {
-        const auto is_expected = [&](const std::string& row) {
-            return std::ranges::count(found, row) == 1 &&
-                   (expected.contains(row) || uncertain_.contains(row));
-        };
-        return std::ranges::all_of(found, is_expected) &&
-               std::ranges::all_of(expected, is_expected);
+        if (visibility_ != visibility::any) return rows;
+        for (auto& each : rows) each[0].erase(std::min(each[0].rfind('|'), each[0].size()));
+        return rows;
     }
 
-    void check_row(const std::string& sql, const std::string& row)
+    void adopt_rows_of(std::string_view value)
     {
-        const auto head =
-            fmt::format("{}|{}|", sql.substr(sql.find_first_of("0123456789")),
-                        open_.local_work_mem.empty() ? open_.work_mem : open_.local_work_mem);
-        std::vector<std::string> rows;
-        for (auto rest = row.substr(row.rfind('|') + 1); !rest.empty();) {
-            rows.push_back(rest.substr(0, rest.find(',')));
-            rest.erase(0, rows.back().size() + 1);
+        for (const auto each : value.substr(value.rfind('|') + 1) | std::views::split(',')) {
+            const std::string row{each.begin(), each.end()};
+            if (actual_.rows.contains(row) && !data_.rows.contains(row)) data_.rows.insert(row);
         }
-        if (!row.starts_with(head) || !agrees(rows, open_.rows))
-            violate(fmt::format("{} returned {} instead of {}{}", sql, row, head,
-                                fmt::join(open_.rows, ",")));
     }
 
-    void complete(const std::string& sql, const std::string& tag)
+    /// Returns the error that comes next in the current request, or nothing.
+    std::string run_to_next_error(engine& on) const
     {
-        if (status_ == 'E' && tag != "ROLLBACK") violate(sql + " ran in a failed transaction");
-        if (sql.starts_with("INSERT")) open_.rows.insert(text_between(sql, "(", ')'));
-        if (sql.starts_with("SET work_mem")) open_.work_mem = text_between(sql, "'", '\'');
-        if (sql.starts_with("SET LOCAL")) open_.local_work_mem = text_between(sql, "'", '\'');
-        if (sql.starts_with("PREPARE")) has_prepared_ = true;
-        if (sql == "BEGIN") status_ = 'T';
-        if (sql.starts_with("SAVEPOINT")) savepoint_ = open_;
-        if (sql.starts_with("ROLLBACK TO")) {
-            open_ = savepoint_;
-            status_ = 'T';
-        } else if (tag == "COMMIT" || tag == "ROLLBACK") {
-            if (sql == "COMMIT" && tag != sql && status_ != 'E') violate("a silent rollback");
-            end_transaction(tag == "COMMIT");
+        const auto& rest = unanswered_.front();
+        if (rest.empty()) return ends_with_query_ ? "" : on.end_request();
+        const auto sqlstate = on.run(rest.front()).sqlstate;
+        return sqlstate.empty() && ends_with_query_ && rest.size() == 1 ? on.end_request()
+                                                                        : sqlstate;
+    }
+
+    void take_error(const std::string& sqlstate)
+    {
+        rows_.clear();
+        if (!error_.empty() && !unanswered_.empty()) violate("a request has two errors");
+        error_ = sqlstate;
+        auto data = data_;
+        auto copy = engine_.copy_for(data);
+        is_error_expected_ = !unanswered_.empty() && run_to_next_error(copy) == sqlstate;
+        if (is_error_expected_) {
+            run_to_next_error(engine_);
+            engine_.fail();
+        } else if (sqlstate != "3B001" || !was_interrupted_) {  // a loss takes the savepoints
+            interruptions_.insert(sqlstate);
         }
+    }
+
+    bool is_left_of_request(std::string_view word) const
+    {
+        return std::ranges::any_of(unanswered_.front(), [word](const std::string& sql) {
+            return sql.starts_with(word) && !sql.contains(" TO ");
+        });
+    }
+
+    /// After an error, a block can be neither usable nor over, unless the request was to end it.
+    void interrupt(char status)
+    {
+        if (error_ == "08007") doubt(false);
+        if (error_ == "08007" && has_warning_) {
+            // After the warning of a canceled wait, the error only replaces the completion of the
+            // last statement.
+            for (const auto& sql : unanswered_.front()) engine_.run(sql);
+            return;
+        }
+        adopt_doubted_rows();
+        was_interrupted_ = true;
+        if (status == 'T' && is_left_of_request("COMMIT AND CHAIN")) {
+            engine_.run("ROLLBACK AND CHAIN");
+            return;
+        }
+        if (status == 'I' && (is_left_of_request("COMMIT") || is_left_of_request("ROLLBACK")))
+            engine_.roll_back();
+        if (status == 'E' && is_idle() && is_left_of_request("BEGIN")) {
+            engine_.roll_back();
+            engine_.run("BEGIN");
+        }
+        engine_.fail();
     }
 
     void end_request(char status)
     {
-        const auto& statements = unanswered_.front();
-        if (error_.empty() && (status != status_ || completed_count_ < statements.size()))
-            violate(fmt::format("{} ended with status {} after {} results", statements.front(),
-                                status, completed_count_));
-        // After an error, a block can be neither usable nor over, unless the request was to end it.
-        const bool may_end = std::ranges::any_of(
-            statements, [](const auto& sql) { return sql == "COMMIT" || sql == "ROLLBACK"; });
-        if (!error_.empty() && (status == 'T' || (status == 'I' && status_ != 'I' && !may_end)))
-            violate(fmt::format("status {} after error {}", status, error_));
-        if (error_ == "08007") {
-            for (const auto& sql : statements) {
-                if (sql.starts_with("INSERT")) open_.rows.insert(text_between(sql, "(", ')'));
-            }
-            uncertain_.insert(open_.rows.begin(), open_.rows.end());
-        }
-        if (status == 'I') end_transaction(error_.empty());
-        status_ = status;
+        // A connection can also be lost between an error and its ReadyForQuery.
+        if (!error_.empty() && (!is_error_expected_ || (has_fault_ && status != engine_.status())))
+            interrupt(status);
+        if (error_.empty() && !unanswered_.front().empty())
+            violate(unanswered_.front().front() + " has no result");
+        if (const auto sqlstate = engine_.end_request(); !sqlstate.empty())
+            violate("a commit has not failed with " + sqlstate);
+        if (status != engine_.status())
+            violate(fmt::format("status {} instead of {}", status, engine_.status()));
+        if (status != 'E' && time_zone_ != engine_.setting("TimeZone"))
+            violate(fmt::format("TimeZone is {}, but {} was reported", engine_.setting("TimeZone"),
+                                time_zone_));
+        if (status == 'I') was_interrupted_ = false;
         error_.clear();
-        completed_count_ = 0;
+        has_warning_ = false;
         unanswered_.pop_front();
     }
 
-    void end_transaction(bool commits)
+    /// Finds the rows that the unanswered requests commit if nothing interrupts them: all of them,
+    /// or those up to the end of the current transaction.
+    void doubt(bool includes_later_transactions)
     {
-        open_.local_work_mem.clear();
-        if (commits) committed_ = open_;
-        open_ = committed_;
-        status_ = 'I';
+        auto data = data_;
+        auto copy = engine_.copy_for(data);
+        for (const auto& each : unanswered_) {
+            for (const auto& sql : each) {
+                if (!copy.run(sql).sqlstate.empty()) break;
+            }
+            copy.end_request();
+            if (copy.status() == 'I' && !includes_later_transactions) break;
+        }
+        std::ranges::set_difference(data.rows, data_.rows,
+                                    std::inserter(doubted_rows_, doubted_rows_.end()));
     }
 
-    std::deque<request> unanswered_;
-    std::size_t completed_count_ = 0;  // of the first unanswered request
-    std::string error_;                // likewise
-    char status_ = 'I';
-    bool has_prepared_ = false;  // a script has at most one PREPARE
-    state committed_;
-    state open_;
-    state savepoint_;
-    std::set<std::string> uncertain_;
-    std::set<std::string> sqlstates_;
+    void adopt_doubted_rows()
+    {
+        for (const auto& row : doubted_rows_) {
+            if (actual_.rows.contains(row) && !data_.rows.contains(row)) data_.rows.insert(row);
+        }
+    }
+
+    const database& actual_;
+    database data_;
+    role role_ = role::primary;
+    engine engine_{data_, role_};
+    visibility visibility_ = visibility::exact;
+    std::deque<request> unanswered_;  // without the statements that have been completed
+    row_list rows_;                   // of the first statement there
+    std::string error_;               // of the first request there
+    std::string time_zone_ = engine_.setting("TimeZone");  // as last reported
+    bool ends_with_query_ = false;
+    bool has_fault_ = false;
+    bool has_warning_ = false;  // in the first unanswered request
+    bool is_error_expected_ = false;
+    bool was_interrupted_ = false;  // the transaction block
+    row_set doubted_rows_;
+    std::set<std::string> interruptions_;
     std::vector<std::string> violations_;
 };
 

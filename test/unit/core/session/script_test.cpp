@@ -10,15 +10,11 @@
 #include <algorithm>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace pgtorii::core::model {
 namespace {
-
-std::string insert(int value)
-{
-    return fmt::format("INSERT INTO t VALUES ({})", value);
-}
 
 /// Returns rounds of one request with one statement each. An empty statement is a pause.
 std::vector<round> one_by_one(const std::vector<std::string>& statements)
@@ -29,116 +25,113 @@ std::vector<round> one_by_one(const std::vector<std::string>& statements)
     return rounds;
 }
 
-/// Returns a round of requests with one statement each, and a read after it.
-std::vector<round> pipelined(const std::vector<std::string>& statements)
+/// Returns a round of requests with one statement each, after the statements `before`, and a read
+/// after it.
+std::vector<round> pipelined(const std::vector<std::string>& statements,
+                             const std::vector<std::string>& before = {})
 {
-    round all;
+    auto rounds = one_by_one(before);
+    auto& all = rounds.emplace_back();
     for (const auto& each : statements) all.push_back({each});
-    return {all, {request{"SELECT 99"}}};
+    rounds.push_back({request{select(9)}});
+    return rounds;
 }
 
 std::vector<round> in_one_request(const request& statements)
 {
-    return {{statements}, {request{"SELECT 99"}}};
+    return {{statements}, {request{select(9)}}};
 }
 
+const std::string trusting = "pin_unknown_functions = trust\n";
 const std::string balancing = "load_balance_driver_transactions = on\n";
 const std::string resolving = "resolve_commits = on\n";
-
+const std::string on_primary = "load_balance_mode = off\n";
 const std::string caching = "memory_cache_enabled = on\n";
-const std::string caching_on_primary = caching + "load_balance_mode = off\n";
+const std::string causal = "causal_reads = global\ncausal_reads_timeout = 100ms\n";
+const std::string hold_cursor = "DECLARE c CURSOR WITH HOLD FOR SELECT 1";
+const std::string read_two_tables = "SELECT 1 FROM t, u";
 
 const std::vector<script> scripts{
-    {"reads and writes", "",
-     one_by_one({"SELECT 1", insert(1), "SELECT 2", insert(2), "SELECT 3"})},
+    {"reads and writes", trusting,
+     one_by_one({select(1), insert(1), select(2), insert(2), select(3)})},
     {"a setting", "",
-     one_by_one({"SELECT 1", "SET work_mem = '1MB'", "SELECT 2", insert(1), "SELECT 3"})},
+     one_by_one({select(1), "SET work_mem = '1MB'", select(2), insert(1), select(3)})},
     {"a statement that SQL has prepared", "",
-     one_by_one({"PREPARE p7 AS SELECT 7", "EXECUTE p7", insert(1), "EXECUTE p7"})},
-    {"a transaction", "",
-     one_by_one({"BEGIN", "SELECT 1", insert(1), "SELECT 2", "COMMIT", "SELECT 3"})},
+     one_by_one({"PREPARE p7 AS " + select(7), "EXECUTE p7", insert(1), "EXECUTE p7"})},
+    {"a transaction", trusting,
+     one_by_one({"BEGIN", select(1), insert(1), select(2), "COMMIT", select(3)})},
     {"a rollback", "",
-     one_by_one({"BEGIN", "SET work_mem = '1MB'", "SELECT 1", insert(1), "ROLLBACK", "SELECT 2"})},
+     one_by_one({"BEGIN", "SET work_mem = '1MB'", select(1), insert(1), "ROLLBACK", select(2),
+                 insert(2), select(3)})},
+    {"a reported setting in a transaction", "",
+     one_by_one({"SET TimeZone = 'Asia/Tokyo'", "BEGIN", "SET TimeZone = 'Europe/Rome'", insert(1),
+                 "COMMIT AND CHAIN", insert(2), "ROLLBACK", "ROLLBACK AND CHAIN"})},
     {"a transaction that only reads", "",
      one_by_one(
-         {"BEGIN", "SET LOCAL work_mem = '2MB'", "SELECT 1", "SELECT 2", "COMMIT", "SELECT 3"})},
+         {"BEGIN", "SET LOCAL work_mem = '2MB'", select(1), select(2), "COMMIT", select(3)})},
     {"a savepoint", "",
-     one_by_one({"BEGIN", "SAVEPOINT s", "SELECT 1", insert(1), "ROLLBACK TO s", insert(2),
-                 "COMMIT", "SELECT 2"})},
+     one_by_one({"BEGIN", "SAVEPOINT s", select(1), insert(1), "ROLLBACK TO s", insert(2), "COMMIT",
+                 select(2)})},
+    {"savepoints without a write", "",
+     one_by_one({"BEGIN", "SAVEPOINT s", "ROLLBACK TO s", select(1), "RELEASE s", "COMMIT"})},
     {"a deferred BEGIN before reads", balancing,
-     one_by_one({"BEGIN", "SELECT 1", "SELECT 2", "COMMIT", "SELECT 3"})},
+     one_by_one({"BEGIN", select(1), select(2), "COMMIT", select(3)})},
     {"a deferred BEGIN before a write", balancing,
-     one_by_one({"BEGIN", insert(1), "SELECT 1", "COMMIT", "SELECT 2"})},
+     one_by_one({"BEGIN", insert(1), select(1), "COMMIT", select(2)})},
     {"a deferred BEGIN that expires", balancing,
-     one_by_one({"BEGIN", "SELECT 1", "", insert(1), "COMMIT", "SELECT 2"})},
+     one_by_one({"BEGIN", select(1), "", insert(1), "COMMIT", select(2)})},
     {"a deferred BEGIN before a pipeline",
      balancing,
      {{request{"BEGIN"}},
-      {request{"SELECT 1"}},
-      {request{"SELECT 2"}, request{"COMMIT"}},
+      {request{select(1)}},
+      {request{select(2)}, request{"COMMIT"}},
       {},
       {request{insert(1)}}}},
-    {"a pipeline of reads", "", pipelined({"SELECT 1", "SELECT 2", "SELECT 3"})},
-    {"a pipeline of writes", "", pipelined({insert(1), "SELECT 1", insert(2), "SELECT 2"})},
-    {"a pipeline of writes to a single server", "load_balance_mode = off\n",
-     pipelined({insert(1), insert(2), "SELECT 1", insert(3)})},
-    {"a pipelined transaction", "",
-     pipelined({"BEGIN", insert(1), "SELECT 1", "COMMIT", insert(2)})},
+    {"a pipeline of reads", "", pipelined({select(1), select(2), select(3)})},
+    {"a pipeline of writes", trusting, pipelined({insert(1), select(1), insert(2), select(2)})},
+    {"a pipeline of writes to a single server", on_primary,
+     pipelined({insert(1), insert(2), select(1), insert(3)})},
+    {"a pipelined transaction", trusting,
+     pipelined({"BEGIN", insert(1), select(1), "COMMIT", insert(2)})},
     {"a pipeline with a setting", "",
-     pipelined({"SELECT 1", "SET work_mem = '1MB'", "SELECT 2", insert(1)})},
-    {"several statements in a request", "", in_one_request({"SELECT 1", insert(1), "SELECT 2"})},
+     pipelined({select(1), "SET work_mem = '1MB'", select(2), insert(1)})},
+    {"several statements in a request", "", in_one_request({select(1), insert(1), select(2)})},
+    {"a new read before a write in a request",
+     "",
+     {{request{select(1)}}, {request{read_two_tables, insert(1)}}}},
     {"a transaction in a request", balancing,
-     in_one_request({"BEGIN", "SELECT 1", insert(1), "COMMIT"})},
-    {"cached reads", caching_on_primary,
-     one_by_one(
-         {"SELECT 1", "SELECT 1", "SELECT 1", insert(1), "SELECT 1", "SELECT 1", "SELECT 1"})},
+     in_one_request({"BEGIN", select(1), insert(1), "COMMIT"})},
+    {"cached reads", caching + on_primary,
+     one_by_one({select(1), select(1), select(1), insert(1), select(1), select(1), select(1)})},
     {"cached reads from a standby", caching,
-     one_by_one({"SELECT 1", "SELECT 1", "SELECT 1", insert(1), "SELECT 1"})},
-    {"a cached read around a transaction", caching_on_primary,
-     one_by_one({"SELECT 1", "SELECT 1", "BEGIN", insert(1), "SELECT 1", "COMMIT", "SELECT 1"})},
-    {"resolved writes", resolving, one_by_one({insert(1), "SELECT 1", insert(2), "SELECT 2"})},
+     one_by_one({select(1), select(1), select(1), insert(1), select(1)})},
+    {"a cached read around a transaction", caching + on_primary,
+     one_by_one({select(1), select(1), "BEGIN", insert(1), select(1), "COMMIT", select(1)})},
+    {"cached reads before a pipeline", caching + on_primary,
+     pipelined({select(2), insert(2)}, {insert(1), select(1), select(1), select(2)})},
+    {"cached reads from a standby that lags", caching,
+     one_by_one(
+         {read_two_tables, insert(1), read_two_tables, read_two_tables, "", read_two_tables}),
+     true},
+    {"causal reads", causal, one_by_one({select(1), insert(1), select(2), insert(2), select(3)}),
+     true},
+    {"resolved writes", resolving, one_by_one({insert(1), select(1), insert(2), select(2)})},
     {"a pipeline of resolved transactions", resolving,
      pipelined({"BEGIN", insert(1), "COMMIT", insert(2), insert(3)})},
-    {"a resolved transaction", resolving, one_by_one({"BEGIN", insert(1), "COMMIT", "SELECT 1"})},
+    {"a resolved transaction", resolving, one_by_one({"BEGIN", insert(1), "COMMIT", select(1)})},
+    {"a commit that restores a reported setting", resolving,
+     one_by_one({"BEGIN", "SET LOCAL TimeZone = 'Asia/Tokyo'", insert(1), "COMMIT", select(1)})},
+    {"a function that writes", on_primary,
+     one_by_one({"SELECT writes(1)", "SELECT writes(2)", select(1)})},
+    {"a function that leaves a setting", "", one_by_one({"SELECT secretly_sets(1)", select(1)})},
+    {"two reasons to pin", "",
+     one_by_one({hold_cursor, "SELECT pg_advisory_lock(1)", "CLOSE c", insert(1),
+                 "SELECT pg_advisory_unlock(1)"})},
 };
 
 const script& script_named(std::string_view name)
 {
     return *std::ranges::find(scripts, name, &script::name);
-}
-
-/// Returns the errors that a fault may cause.
-std::set<std::string> errors_of(fault what, const script& played)
-{
-    switch (what) {
-    case fault::none:
-    case fault::lost_client:
-    case fault::slow_servers:
-    case fault::standby_crash: return {};
-    case fault::cancel:
-        // A deferred BEGIN that is canceled counts as the loss of its connection.
-        if (played.parameters == balancing) return {"57014", "25P02", "40001"};
-        return {"57014", "25P02", "3B001"};
-    case fault::primary_crash:
-    case fault::late_primary_crash:
-    case fault::lost_connections: break;
-    }
-    std::set<std::string> errors{"40001", "25P02", "3B001", "08006", "57P01"};
-    if (played.parameters != resolving) errors.insert("08007");
-    return errors;
-}
-
-/// Checks the last session, and then that the next one finds nothing of it.
-void check_session(script_fixture& fixture, const std::set<std::string>& allowed_errors)
-{
-    INFO(fixture.transcript());
-    REQUIRE(fixture.violations() == std::vector<std::string>{});
-    REQUIRE(std::ranges::includes(allowed_errors, fixture.sqlstates()));
-    fixture.delete_rows();
-    fixture.play({"", "", {{request{insert(50), "SELECT 50"}}, {request{"SELECT 51"}}}},
-                 framing::simple);
-    INFO(fixture.transcript());
-    REQUIRE(fixture.violations() == std::vector<std::string>{});
 }
 
 bool has_run(const server& where, std::string_view sql)
@@ -155,15 +148,36 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
     const auto form =
         GENERATE(framing::simple, framing::unnamed, framing::prepared, framing::without_sync);
     if (form == framing::without_sync && played.rounds.front().front().size() == 1) return;
-    const auto what =
-        GENERATE(fault::none, fault::primary_crash, fault::late_primary_crash, fault::standby_crash,
-                 fault::lost_connections, fault::lost_client, fault::cancel, fault::slow_servers);
-    constexpr int stride = 50 / test::rounds(50);
-    for (int step = static_cast<int>(played.name.size()) % stride;; step += stride) {
+    const auto what = static_cast<fault>(GENERATE(range(0, static_cast<int>(fault::count))));
+    // The framings share the steps for the faults that act later or take longer.
+    const int stride = (what > fault::slow_servers ? 3 : 1) * 50 / test::rounds(50);
+    const int first = static_cast<int>(played.name.size()) + std::to_underlying(form);
+    for (int step = first % stride;; step += stride) {
         CAPTURE(played.name, mode, form, what, step);
         script_fixture fixture{played.parameters + "pool_mode = " + mode};
-        const bool was_injected = fixture.play(played, form, what, step);
-        check_session(fixture, errors_of(what, played));
+        if (!check_script(fixture, played, form, what, step)) break;
+        // The outcome is unknown only if the standby has not confirmed the commit.
+        if (played.parameters == resolving && what != fault::silent_standby &&
+            what != fault::lost_during_wait)
+            CHECK_FALSE(fixture.interruptions().contains("08007"));
+    }
+}
+
+// If pgtorii sent such a statement to the primary for another reason, it could not know of the
+// write.
+TEST_CASE("A transaction keeps the write of a read that a standby has refused")
+{
+    const std::string first = "SELECT secretly_writes(1)";
+    const script played{"", "",
+                        one_by_one({"BEGIN", first, select(1), "COMMIT", "BEGIN",
+                                    "SELECT secretly_writes(2)", select(1), "COMMIT"})};
+    const auto form = GENERATE(framing::simple, framing::unnamed, framing::prepared);
+    const auto what = GENERATE(fault::none, fault::primary_crash, fault::late_primary_crash);
+    for (int step = 0;; step += 50 / test::rounds(50)) {
+        CAPTURE(form, what, step);
+        script_fixture fixture{played.parameters};
+        const bool was_injected = check_script(fixture, played, form, what, step);
+        if (what == fault::none) CHECK(has_run(fixture.standby(), first));
         if (!was_injected) break;
     }
 }
@@ -171,19 +185,24 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
 TEST_CASE("The scripts take the paths that they are named for")
 {
     const auto form = GENERATE(framing::simple, framing::unnamed);
-    const auto played = [form](std::string_view name, fault what = fault::none, int at = 0) {
+    const auto played = [form](std::string_view name) {
         const auto& chosen = script_named(name);
         auto fixture =
             std::make_unique<script_fixture>(chosen.parameters + "pool_mode = transaction");
-        fixture->play(chosen, form, what, at);
+        fixture->play(chosen, form);
         return fixture;
     };
-    CHECK(has_run(played("reads and writes")->standby(), "SELECT 3"));
+    CHECK(has_run(played("reads and writes")->standby(), select(3)));
+    CHECK(has_run(played("causal reads")->standby(), select(3)));
     const auto deferred = played("a deferred BEGIN before reads");
-    CHECK(has_run(deferred->standby(), "SELECT 2"));
+    CHECK(has_run(deferred->standby(), select(2)));
     CHECK_FALSE(has_run(deferred->primary(), "COMMIT"));
     CHECK(has_run(played("a resolved transaction")->primary(), commit_mark::sql));
-    CHECK(std::ranges::count(played("cached reads")->primary().statements(), "SELECT 1") < 6);
+    CHECK(std::ranges::count(played("cached reads")->primary().statements(), select(1)) < 6);
+    CHECK(std::ranges::count(played("cached reads from a standby")->standby().statements(),
+                             select(1)) < 4);
+    CHECK(
+        has_run(played("a function that leaves a setting")->standby(), "SELECT secretly_sets(1)"));
 }
 
 }  // namespace pgtorii::core::model
