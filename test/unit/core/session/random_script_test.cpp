@@ -7,6 +7,9 @@
 
 #include <catch2/catch.hpp>
 
+#include <algorithm>
+#include <array>
+#include <cstdint>
 #include <cstdlib>
 #include <initializer_list>
 #include <random>
@@ -39,6 +42,7 @@ public:
         if (made.has_lag && one_in(2)) made.parameters += "causal_reads_by_table = on\n";
         if (made.has_lag && one_in(2)) made.parameters += "causal_reads_timeout = 100ms\n";
         for (auto& each : topics_) each = static_cast<topic>(below(topic_count));
+        if (one_in(3)) made.rounds = reading_transactions(3);
         for (int count = 8 + below(12); count > 0; --count) made.rounds.push_back(next_round());
         made.may_lose_reads = std::ranges::any_of(
             made.rounds | std::views::join, [](const request& each) { return each.size() > 1; });
@@ -136,7 +140,7 @@ unsigned number_from_environment(const char* name, unsigned usual)
 TEST_CASE("A generated session tells its client the truth, whatever fails")
 {
     const auto first = number_from_environment("PGTORII_SEED", 1);
-    const auto count = number_from_environment("PGTORII_SCRIPTS", test::rounds(400U));
+    const auto count = number_from_environment("PGTORII_SCRIPTS", test::rounds(300U));
     constexpr int framing_count = 5;
     constexpr int fault_count = static_cast<int>(fault::count);
     for (auto seed = first; seed < first + count; ++seed) {

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -39,6 +40,16 @@ inline std::string insert(int value)
 inline std::string select(int value)
 {
     return fmt::format("SELECT {} FROM t", value);
+}
+
+/// pgtorii defers BEGIN, and then SET LOCAL, only after some transactions of this kind.
+inline std::vector<round> reading_transactions(int count)
+{
+    std::vector<round> rounds;
+    for (; count > 0; --count)
+        rounds.append_range(std::array{round{request{"BEGIN"}}, round{request{select(1)}},
+                                       round{request{"COMMIT"}}});
+    return rounds;
 }
 
 enum class framing : std::uint8_t {

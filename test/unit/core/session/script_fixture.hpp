@@ -248,9 +248,10 @@ private:
         const auto what = injected_ = std::exchange(pending_fault_, fault::none);
         data_.is_standby_silent = what == fault::silent_standby || what == fault::lost_during_wait;
         if (data_.is_standby_silent) publish_view();
+        const bool runs_ahead = what == fault::late_other_client || what == fault::lost_during_wait;
+        if (runs_ahead) step();
         for (auto& each : servers_) {
-            if (what == fault::late_other_client || what == fault::lost_during_wait)
-                each.run_ahead();
+            if (runs_ahead) each.run_ahead();
             if (what == fault::lost_connections || what == fault::lost_during_wait)
                 each.close_connections();
             if (what == fault::slow_cancel) each.delay_cancels(stray_cancel::slow);

@@ -76,7 +76,7 @@ public:
     /// was told that their outcome is unknown.
     void end(bool may_have_run)
     {
-        if (may_have_run || error_ == "08007") doubt(true);
+        if (may_have_run || error_ == "08007" || may_write_secretly()) doubt(true);
     }
 
     std::vector<std::string> violations() const { return violations_; }
@@ -157,10 +157,16 @@ private:
         });
     }
 
+    /// pgtorii reports such a statement as a lost read, but must not run it twice.
+    bool may_write_secretly() const
+    {
+        return awaits_replies() && is_left_of_request("SELECT secretly_writes");
+    }
+
     /// After an error, a block can be neither usable nor over, unless the request was to end it.
     void interrupt(char status)
     {
-        if (error_ == "08007") doubt(false);
+        if (error_ == "08007" || may_write_secretly()) doubt(false);
         if (error_ == "08007" && has_warning_) {
             // After the warning of a canceled wait, the error only replaces the completion of the
             // last statement.

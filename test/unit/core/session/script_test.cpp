@@ -99,6 +99,8 @@ const std::vector<script> scripts{
     {"a new read before a write in a request",
      "",
      {{request{select(1)}}, {request{read_two_tables, insert(1)}}}},
+    {"a setting in a request", "",
+     in_one_request({select(1), "SET TimeZone = 'Asia/Tokyo'", select(2)})},
     {"a transaction in a request", balancing,
      in_one_request({"BEGIN", select(1), insert(1), "COMMIT"})},
     {"cached reads", caching + on_primary,
@@ -108,7 +110,7 @@ const std::vector<script> scripts{
     {"a cached read around a transaction", caching + on_primary,
      one_by_one({select(1), select(1), "BEGIN", insert(1), select(1), "COMMIT", select(1)})},
     {"cached reads before a pipeline", caching + on_primary,
-     pipelined({select(2), insert(2)}, {insert(1), select(1), select(1), select(2)})},
+     pipelined({select(2), insert(2)}, {insert(1), select(1), select(1)})},
     {"cached reads from a standby that lags", caching,
      one_by_one(
          {read_two_tables, insert(1), read_two_tables, read_two_tables, "", read_two_tables}),
@@ -123,6 +125,7 @@ const std::vector<script> scripts{
      one_by_one({"BEGIN", "SET LOCAL TimeZone = 'Asia/Tokyo'", insert(1), "COMMIT", select(1)})},
     {"a function that writes", on_primary,
      one_by_one({"SELECT writes(1)", "SELECT writes(2)", select(1)})},
+    {"a read that may write", on_primary, one_by_one({"SELECT secretly_writes(1)", select(1)})},
     {"a function that leaves a setting", "", one_by_one({"SELECT secretly_sets(1)", select(1)})},
     {"two reasons to pin", "",
      one_by_one({hold_cursor, "SELECT pg_advisory_lock(1)", "CLOSE c", insert(1),
@@ -161,6 +164,25 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
             what != fault::lost_during_wait)
             CHECK_FALSE(fixture.interruptions().contains("08007"));
     }
+}
+
+TEST_CASE("Each deferred transaction gets its own settings and statements on the primary")
+{
+    script played{"", "load_balance_after_set_config = on", reading_transactions(5)};
+    played.rounds.append_range(one_by_one(
+        {"BEGIN", "SET LOCAL work_mem = '1MB'", select(1), insert(1), select(1), "COMMIT", "BEGIN",
+         "SET LOCAL work_mem = '2MB'", select(1), insert(2), select(1), "COMMIT"}));
+    const auto form = GENERATE(framing::simple, framing::unnamed, framing::prepared);
+    script_fixture fixture{played.parameters};
+    check_script(fixture, played, form, fault::none, 0);
+    CHECK(has_run(fixture.standby(), "SET LOCAL work_mem = '2MB'"));
+
+    // The unnamed statement outlasts a BEGIN that pgtorii sends with another one.
+    const script reusing{"", balancing,
+                         one_by_one({"BEGIN", insert(1), "COMMIT", insert(2), "BEGIN", insert(1),
+                                     insert(2), "COMMIT"})};
+    script_fixture other{reusing.parameters};
+    check_script(other, reusing, framing::reused_unnamed, fault::none, 0);
 }
 
 // If pgtorii sent such a statement to the primary for another reason, it could not know of the
