@@ -22,14 +22,16 @@ using row_list = std::vector<std::vector<std::string>>;
 struct catalog_object {
     std::string name;
     std::string oid;
-    std::string volatility{};  ///< Empty for a table.
-    std::string body{};
+    std::string volatility{};  ///< Empty for a relation.
+    std::string body{};        ///< Of a function or a view.
 };
 
 /// The last two functions have been replaced since pgtorii read them, by ones that do more.
-inline const std::array<catalog_object, 5> catalog_objects{{
+inline const std::array<catalog_object, 6> catalog_objects{{
     {"t", "20001"},
     {"u", "20002"},
+    {"writing_view", "20006", "",
+     "({FUNCEXPR :funcid 20003 :funcresulttype 25 :funcformat 0 :args <>})"},
     {"writes", "20003", "v", "INSERT INTO t VALUES ($1)"},
     {"secretly_writes", "20004", "s", "SELECT $1 FROM t"},
     {"secretly_sets", "20005", "s", "SELECT $1 FROM t"},
@@ -46,11 +48,13 @@ inline row_list rows_for_key(std::string_view sql, const std::string& key)
         if (sql == queries::function_names) return {{key, "built-in", "1", "", "v", ""}};
         return {};
     }
-    const bool is_table = object->volatility.empty();
-    if (sql == (is_table ? queries::relation_names : queries::function_names))
+    const bool is_relation = object->volatility.empty();
+    if (sql == (is_relation ? queries::relation_names : queries::function_names))
         return {{key, "match", object->oid, "public", "true", ""}};
     if (sql == queries::relations)
-        return {{key, "relation", "0", "public." + object->name, "rpf0 u", "1"}};
+        return {{key, "relation", "0", "public." + object->name,
+                 object->body.empty() ? "rpf0 u" : "vpf0 u", "1"},
+                {key, "expression", "0", "", object->body, ""}};
     if (sql != queries::functions) return {};
     return {{key, "function", "0", object->name, object->volatility, ""},
             {key, "source", "0", "sql", object->body, ""},

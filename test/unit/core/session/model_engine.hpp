@@ -20,11 +20,14 @@
 // A model of PostgreSQL's transactions and session state, for a few statements. It tests pgtorii's
 // logic, and is no authority on what PostgreSQL does.
 //
-//     INSERT INTO t VALUES (7)    adds the row 7; from 900 on, the commit then fails
-//     SELECT writes(7)            does the same, and so does secretly_writes(7)
-//     SELECT 7 FROM t             returns "7|work_mem|TimeZone|the visible rows"
-//     SELECT secretly_sets(7)          does the same, and leaves a setting that pgtorii cannot know
-//     of SELECT 1/0                  fails DO $$ ... '3MB' ... $$      sets work_mem
+//     INSERT INTO t VALUES (7)        adds the row 7; from 900 on, the commit then fails
+//     SELECT writes(7)                does the same
+//     SELECT (7) FROM writing_view    calls that function
+//     SELECT secretly_writes(7)       does the same, although the catalog shows a read
+//     SELECT 7 FROM t                 returns "7|work_mem|TimeZone|the visible rows"
+//     SELECT secretly_sets(7)         also leaves a setting that the catalog does not show
+//     SELECT 1/0                      fails
+//     DO $$ ... '3MB' ... $$          sets work_mem
 //
 // It also has transaction control, SET and RESET, PREPARE, one advisory lock and one held cursor.
 // Numbers from 50 on belong to another client, whose reads show any state that the first has left.
@@ -249,7 +252,7 @@ private:
         if (sql == "SELECT 1/0") return "22012";
         if (auto rows = catalog_rows(sql, parameter)) {
             done.rows = *std::move(rows);
-        } else if (sql.contains("writes(")) {
+        } else if (sql.contains("writes(") || sql.ends_with("writing_view")) {
             done.rows = {{""}};
             if (auto sqlstate = insert(sql); !sqlstate.empty()) return sqlstate;
         } else if (sql.contains(" FROM t") || sql.contains("secretly_sets(")) {

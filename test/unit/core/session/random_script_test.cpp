@@ -141,7 +141,7 @@ TEST_CASE("A generated session tells its client the truth, whatever fails")
 {
     const auto first = number_from_environment("PGTORII_SEED", 1);
     const auto count = number_from_environment("PGTORII_SCRIPTS", test::rounds(300U));
-    constexpr int framing_count = 5;
+    constexpr int framing_count = 6;
     constexpr int fault_count = static_cast<int>(fault::count);
     for (auto seed = first; seed < first + count; ++seed) {
         script_generator generator{seed * 2'654'435'761U};

@@ -57,7 +57,8 @@ enum class framing : std::uint8_t {
     unnamed,
     prepared,        ///< Each statement is prepared once, under its text.
     reused_unnamed,  ///< Likewise, but the last INSERT is the unnamed statement.
-    without_sync,    ///< The last statement of a request is a Query, and the others are unnamed.
+    flushed,       ///< Unnamed, with a Flush after each statement, so that requests have segments.
+    without_sync,  ///< The last statement of a request is a Query, and the others are unnamed.
 };
 
 /// Encodes the requests of one session. In the extended protocol, a constant such as 5::int4
@@ -100,6 +101,7 @@ public:
                 parameters.emplace_back(std::string_view{sql}.substr(cast - 1, 1));
             out.bind("", names_.empty() ? "" : names_.at(sql), parameters);
             out.describe_portal("").execute("");
+            if (form_ == framing::flushed) out.flush();
         }
         text.empty() ? out.sync() : out.query(text);
     }

@@ -36,7 +36,7 @@ enum class fault : std::uint8_t {
 };
 
 /// Returns the errors that a fault may cause.
-inline std::set<std::string> errors_of(fault what, const script& played,
+inline std::set<std::string> errors_of(fault what, const script& played, framing form,
                                        const config::settings& settings)
 {
     switch (what) {
@@ -49,7 +49,8 @@ inline std::set<std::string> errors_of(fault what, const script& played,
     case fault::blocked_statement: return {"57014"};
     case fault::silent_standby: return {"08007"};
     case fault::standby_crash:
-        if (!played.may_lose_reads) return {};
+        // A read is not retried if a Flush has sent it before the end of its request.
+        if (!played.may_lose_reads && form != framing::flushed) return {};
         return {"40001", "08006"};
     case fault::primary_crash:
     case fault::late_primary_crash:
@@ -96,7 +97,7 @@ public:
         run_until([this] { return worker_.session_count == 0 && !has_open_transaction(); });
         while (step_servers()) step();  // a server goes on with what it has received
         client.judge().check_data();
-        note_violations(client, errors_of(what, played, *settings_));
+        note_violations(client, errors_of(what, played, form, *settings_));
         end_faults();
         return was_injected;
     }

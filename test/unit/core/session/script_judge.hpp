@@ -76,7 +76,7 @@ public:
     /// was told that their outcome is unknown.
     void end(bool may_have_run)
     {
-        if (may_have_run || error_ == "08007" || may_write_secretly()) doubt(true);
+        if (may_have_run || error_ == "08007" || is_writing_read()) doubt(true);
     }
 
     std::vector<std::string> violations() const { return violations_; }
@@ -158,15 +158,15 @@ private:
     }
 
     /// pgtorii reports such a statement as a lost read, but must not run it twice.
-    bool may_write_secretly() const
+    bool is_writing_read() const
     {
-        return awaits_replies() && is_left_of_request("SELECT secretly_writes");
+        return awaits_replies() && is_left_of_request("SELECT (1) FROM writing_view");
     }
 
     /// After an error, a block can be neither usable nor over, unless the request was to end it.
     void interrupt(char status)
     {
-        if (error_ == "08007" || may_write_secretly()) doubt(false);
+        if (error_ == "08007" || is_writing_read()) doubt(false);
         if (error_ == "08007" && has_warning_) {
             // After the warning of a canceled wait, the error only replaces the completion of the
             // last statement.

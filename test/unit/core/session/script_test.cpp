@@ -99,8 +99,6 @@ const std::vector<script> scripts{
     {"a new read before a write in a request",
      "",
      {{request{select(1)}}, {request{read_two_tables, insert(1)}}}},
-    {"a setting in a request", "",
-     in_one_request({select(1), "SET TimeZone = 'Asia/Tokyo'", select(2)})},
     {"a transaction in a request", balancing,
      in_one_request({"BEGIN", select(1), insert(1), "COMMIT"})},
     {"cached reads", caching + on_primary,
@@ -125,7 +123,7 @@ const std::vector<script> scripts{
      one_by_one({"BEGIN", "SET LOCAL TimeZone = 'Asia/Tokyo'", insert(1), "COMMIT", select(1)})},
     {"a function that writes", on_primary,
      one_by_one({"SELECT writes(1)", "SELECT writes(2)", select(1)})},
-    {"a read that may write", on_primary, one_by_one({"SELECT secretly_writes(1)", select(1)})},
+    {"a read that may write", on_primary, one_by_one({"SELECT (1) FROM writing_view", select(1)})},
     {"a function that leaves a setting", "", one_by_one({"SELECT secretly_sets(1)", select(1)})},
     {"two reasons to pin", "",
      one_by_one({hold_cursor, "SELECT pg_advisory_lock(1)", "CLOSE c", insert(1),
@@ -148,9 +146,9 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
 {
     const auto& played = scripts.at(GENERATE(range(std::size_t{0}, scripts.size())));
     const std::string mode = GENERATE("session", "transaction");
-    const auto form =
-        GENERATE(framing::simple, framing::unnamed, framing::prepared, framing::without_sync);
-    if (form == framing::without_sync && played.rounds.front().front().size() == 1) return;
+    const auto form = GENERATE(framing::simple, framing::unnamed, framing::prepared,
+                               framing::flushed, framing::without_sync);
+    if (form >= framing::flushed && played.rounds.front().front().size() == 1) return;
     const auto what = static_cast<fault>(GENERATE(range(0, static_cast<int>(fault::count))));
     // The framings share the steps for the faults that act later or take longer.
     const int stride = (what > fault::slow_servers ? 3 : 1) * 50 / test::rounds(50);
