@@ -272,7 +272,8 @@ def test_a_write_after_a_read_of_a_new_table_waits_for_the_primary():
 
 
 def reported_parameters(*answers) -> dict[str, str]:
-    return dict(each.body.decode().split("\0")[:2] for answer in answers for each in answer.messages if each.kind == "S")
+    return dict(each.body.decode().split("\0")[:2]
+                for answer in answers for each in answer.messages if each.kind == "S")
 
 
 def test_the_parameters_that_a_lost_transaction_had_set_are_reported_as_restored():
