@@ -21,10 +21,13 @@ public:
             known = changed_.insert(known, {std::string{name}, {}, std::string{at_login}});
         known->now = value;
     }
-    /// Records that the current values outlast a rollback.
-    void commit()
+    /// Records that a rollback keeps the current value of each parameter whose name `is_kept`.
+    template <class Predicate>
+    void commit(Predicate is_kept)
     {
-        for (auto& each : changed_) each.committed = each.now;
+        for (auto& each : changed_) {
+            if (is_kept(each.name)) each.committed = each.now;
+        }
     }
     /// Calls `report` with the name and the value of each parameter that a rollback restores.
     template <class Report>

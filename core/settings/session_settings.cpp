@@ -167,6 +167,17 @@ bool session_settings::record_has_uncommitted() const
         kept().uncommitted, [](const change& each) { return each.kind != setting_change::none; });
 }
 
+setting_change session_settings::uncommitted_change_of(std::string_view parameter) const
+{
+    const auto last = std::ranges::find_last_if(kept().uncommitted, [&](const change& each) {
+        if (each.kind == setting_change::none) return false;
+        if (parameter == "is_superuser") return is_identity_setting(each.name);
+        if (each.kind == setting_change::reset_all) return !is_identity_setting(parameter);
+        return equals_ignoring_case(each.name, parameter);
+    });
+    return last.empty() ? setting_change::none : last.front().kind;
+}
+
 bool session_settings::keep_savepoint_command(std::string_view sql)
 {
     constexpr std::size_t command_count_max = 2000;

@@ -43,6 +43,8 @@ public:
     /// start-up.
     std::uint64_t version() const { return version_; }
     bool has_uncommitted() const { return record_ && record_has_uncommitted(); }
+    /// Returns how the transaction has last changed a parameter that ParameterStatus names.
+    routing::setting_change uncommitted_change_of(std::string_view parameter) const;
     /// Changes of the present transaction, SET LOCAL too: what a reader that joins it must be
     /// brought to, in order. `from`: so many were made before.
     std::size_t transaction_change_count() const { return change_count_; }

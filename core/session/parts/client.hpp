@@ -163,11 +163,12 @@ public:
     void note_parameter(std::string_view name, std::string_view value);
     /// Does the same after the login, when the end of the transaction may undo the change.
     void change_parameter(std::string_view name, std::string_view value, std::string_view at_login);
-    /// Records that the parameters stay as they are if the transaction is lost.
-    void commit_parameters()
+    /// Records which parameters stay as they are if the transaction is lost.
+    template <class Predicate>
+    void commit_parameters(Predicate is_kept)
     {
         if (reported_) [[unlikely]]
-            reported_->others.commit();
+            reported_->others.commit(is_kept);
     }
     /// Sends the ParameterStatus messages that a server would have sent after a rollback.
     void roll_back_parameters();

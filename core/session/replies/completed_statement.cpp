@@ -49,6 +49,17 @@ void note_setting(session_state& session, routing::setting_change change, std::s
     }
 }
 
+/// Handles a COMMIT, after which the same request may change the parameters again.
+void commit_settings(client& client, session_settings& settings)
+{
+    client.commit_parameters([&settings](std::string_view name) {
+        const auto change = settings.uncommitted_change_of(name);
+        return change != routing::setting_change::none &&
+               change != routing::setting_change::set_local;
+    });
+    settings.committed();
+}
+
 /// Publishes the tables of committed writes to other sessions, for dml_adaptive_global.
 void note_published(const client& client, const session_record& record)
 {
@@ -134,7 +145,7 @@ void apply_effects(session_state& session, server_connection& server,
                 report_rollback(session.client, work, *lost);
             record.settings.rolled_back();
         } else {
-            record.settings.committed();
+            commit_settings(session.client, record.settings);
             work.progress.settings_changed = true;
         }
         work.progress.has_ended_transaction = true;
@@ -256,7 +267,11 @@ bool apply_transaction_status(session_state& session, server_connection& server,
     if (status == 'I') end_for_portals_and_settings(record.settings, work);
     // A server reports only the final values of a request that ends one transaction and sets
     // parameters in the next.
-    if (outcome.has_ended && !record.settings.has_uncommitted()) client.commit_parameters();
+    if (outcome.has_ended) {
+        client.commit_parameters([&record](std::string_view name) {
+            return record.settings.uncommitted_change_of(name) == routing::setting_change::none;
+        });
+    }
     const bool needs_check = end_for_catalog(session, server, outcome);
     if (outcome.has_ended && !needs_check) session.writes.release_cache();
 

@@ -284,6 +284,14 @@ def test_the_parameters_that_a_lost_transaction_had_set_are_reported_as_restored
         assert client.query("SHOW TimeZone").one == "Asia/Tokyo"
 
 
+def test_a_parameter_that_was_committed_in_the_request_that_began_the_lost_transaction_stays():
+    committed = ("BEGIN", "SET TimeZone = 'Asia/Tokyo'", "SET DateStyle = 'German'",
+                 "SET LOCAL IntervalStyle = iso_8601")
+    with client_after_failover(*committed, "COMMIT; BEGIN; SET DateStyle = 'SQL'", *UNCOMMITTED_WRITE[1:]) as client:
+        assert reported_parameters(client.query("SELECT 1"), client.query("ROLLBACK")) == {"DateStyle": "German, DMY"}
+        assert client.query("SHOW TimeZone").one == "Asia/Tokyo"
+
+
 def test_a_result_ends_with_an_error_between_two_rows():
     with cluster_and_proxy(weights=(1, 0)) as (cluster, gate):
         client = connect_and_run(gate)
