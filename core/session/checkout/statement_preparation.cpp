@@ -117,6 +117,13 @@ bool refuse_if_canceled(client& client)
     return true;
 }
 
+/// Returns true if a replay has failed because of the client's cancel request, which is then spent.
+bool take_cancel(session_state& session)
+{
+    const auto* const error = session.work().internal.last_error();
+    return error && error->sqlstate == "57014" && std::exchange(session.client.wants_cancel, false);
+}
+
 /// Sends an internal Parse and Describe for a statement.
 void prepare_and_describe(session_state& session, server_connection& server,
                           const prepared_statement& wanted)
@@ -200,8 +207,9 @@ task<bool> prepare_missing(session_state& session, server_connection& server)
             server.statements[each->name] = placed_statement::replayed(*each);
             continue;
         }
-        if (refuse_if_canceled(client)) {
+        if (take_cancel(session)) {
             server.statements[each->name] = {.id = unknown_statement};
+            co_await report_replay_failure(session);
             co_return false;
         }
         const auto* const error = session.work().internal.last_error();
@@ -313,8 +321,9 @@ task<bool> replay_and_describe(session_state& session, server_connection& server
         const auto prepared = co_await finish_cancelable(session, server);
         if (client.is_over()) co_return false;
         if (server.is_broken()) co_return true;
-        if (!prepared && refuse_if_canceled(client)) {
+        if (!prepared && take_cancel(session)) {
             server.statements[statement.link_name()] = {.id = unknown_statement};
+            co_await report_replay_failure(session);
             co_return false;
         }
         if (!prepared && may_fail_in_request(session, statement)) {

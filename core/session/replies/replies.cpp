@@ -189,7 +189,11 @@ bool on_parameter(session_state& session, server_connection& server,
     // statements.
     const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
     const auto& internal = session.work().internal;
-    if ((internal.is_reading() || is_internal_reply) && !internal.reports_parameters())
+    // An internal query that fails in the client's transaction undoes the client's settings.
+    const bool is_abort = internal.has_failed() && server.status == 'T' &&
+                          session.transaction.status() == 'T' &&
+                          &server == session.checkout.main_connection();
+    if ((internal.is_reading() || is_internal_reply) && !internal.reports_parameters() && !is_abort)
         return false;
     session.transaction.require_primary();  // it reports the setting at transaction end
     session.work().commit.has_reported_parameter = true;

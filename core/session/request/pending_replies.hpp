@@ -208,6 +208,8 @@ public:
         if (result_) result_->has_succeeded = false;
         last_error_ = std::make_unique<protocol::pg_error>(std::move(error));
     }
+    /// Returns true if the query that awaits its result has failed.
+    bool has_failed() const { return result_ && last_error_; }
     /// Returns the last error since begin_result() or take_error(), or null.
     const protocol::pg_error* last_error() const { return last_error_.get(); }
     std::unique_ptr<protocol::pg_error> take_error() { return std::move(last_error_); }

@@ -70,12 +70,14 @@ def test_a_statement_is_canceled_while_its_replay_waits_for_a_lock(cluster):
             gate.barrier()
             migration.query("BEGIN; LOCK t")  # on the connection that has the statement
             if status == "E":
-                client.query("BEGIN; SELECT 1")
+                client.query("BEGIN; SELECT 1; SET LOCAL IntervalStyle = iso_8601")
             client.send(execution)
             cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
             cancel(gate, client.pid, client.secret)
             answer = client.answer()
             assert (answer.error["C"], answer.status) == ("57014", status)
+            restored = [each.body for each in answer.messages if each.kind == "S"]
+            assert restored == ([b"IntervalStyle\0postgres\0"] if status == "E" else [])
             migration.query("ROLLBACK")
             client.query("ROLLBACK")
             assert len(client.ask(execution).rows) == 1
