@@ -26,20 +26,28 @@ namespace {
 void prepare_embedded_query(session_state& session, server_connection& server)
 {
     auto& work = session.work();
-    if (server.ledger.is_skipping() || session.transaction.status() == 'E') return;
+    if (server.ledger.is_skipping()) return;
+    // An Execute in a failed transaction either ends the failure or makes the server skip the
+    // Query. Without one, the server accepts only Close.
+    const bool had_failed = session.transaction.status() == 'E';
+    const bool can_run = !had_failed || work.progress.has_executed;
     for (const auto& name :
          foreign_statements(session.record, session.checkout, work, server, *work.request.facts))
         internal_messages{session.worker(), server}.drop_statement(name).send();
-    if (needs_earlier_snapshot(session.record, session.transaction, *work.request.facts))
+    if (!had_failed &&
+        needs_earlier_snapshot(session.record, session.transaction, *work.request.facts))
         take_snapshot_in_request(session.worker(), server);
-    if (must_discard_sequences(session, server, work.request.facts))
+    if (can_run && must_discard_sequences(session, server, work.request.facts))
         discard_sequences_in_request(session.worker(), server);
     work.needed_statements.clear();
     for (const auto& each : work.request.facts->statements)
         require_named_statements(session.client, session.record, work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
-        if (lacks_statement(session.record, server, *each, each->name))
+        if (!lacks_statement(session.record, server, *each, each->name)) continue;
+        if (can_run)
             replay_in_request(session, server, *each);
+        else
+            internal_messages{session.worker(), server}.drop_statement(each->name).send();
     }
 }
 

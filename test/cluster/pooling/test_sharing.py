@@ -229,6 +229,19 @@ def test_a_failed_transaction_shows_no_names_of_others(cluster):
                         assert got == wanted, (weights, request, then)
 
 
+def test_a_query_after_a_rollback_without_sync_executes_the_sessions_own_statement(cluster):
+    rollback = parse("ROLLBACK") + bind() + execute()
+    for own_statement in ("PREPARE p AS SELECT 'own'", "SELECT 1"):
+        with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as own, gate.wire() as other, \
+                wire.Wire(cluster.primary.port).log_in(user="postgres") as direct:
+            for client in (own, direct):
+                client.query(own_statement)
+            other.query("PREPARE p AS SELECT 'other'")
+            assert other.query("EXECUTE p").one == "other"
+            for request in (query("BEGIN"), query("SET work_mem = 'nonsense'"), rollback + query("EXECUTE p")):
+                assert answer_to(own, request) == answer_to(direct, request), (own_statement, request)
+
+
 def test_a_chained_transaction_keeps_its_characteristics_beside_names_of_others(cluster):
     asked = "SELECT current_setting('transaction_isolation'), current_setting('own.setting', true) FROM place"
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as teller:
