@@ -220,7 +220,9 @@ bool must_discard_plans(const session_state& session, server_connection& server)
         return due_if(server.node() != checkout.main_node() && !is_standby_ready(session, server));
     case setup_step::channels: return due_if(session.channels.must_reclaim(server.node()));
     case setup_step::prepared_statements:
-        return due_if(!work.needed_statements.empty() && lacks_statements(record, work, server));
+        return due_if(
+            (!work.needed_statements.empty() && lacks_statements(record, work, server)) ||
+            (server.status == 'E' && reads_foreign_sequences_after_failure(session, server)));
     case setup_step::count: break;
     }
     return due::never;

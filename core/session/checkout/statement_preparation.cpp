@@ -144,7 +144,8 @@ std::string recovery_for(session_state& session, server_connection& server)
     const auto& facts = session.work().request.facts;
     if (server.status != 'E' || !facts || !facts->is_multi() ||
         !session.work().request.items.empty() ||
-        !lacks_statements(session.record, session.work(), server))
+        !(lacks_statements(session.record, session.work(), server) ||
+          reads_foreign_sequences_after_failure(session, server)))
         return {};
     const auto& first = facts->first();
     if (ends_transaction(first)) return "ROLLBACK AND CHAIN";
@@ -237,6 +238,7 @@ task<bool> replay_statements(session_state& session, server_connection& server)
 {
     const auto recovery = recovery_for(session, server);
     if (!recovery.empty()) {
+        const bool discards_sequences = reads_foreign_sequences_after_failure(session, server);
         // The command undoes settings in place of the client's own.
         session.work().internal.report_parameters(true);
         const auto has_recovered = co_await run_internal(session, server, recovery);
@@ -246,6 +248,11 @@ task<bool> replay_statements(session_state& session, server_connection& server)
             session.record.settings.rolled_back();
         else
             session.record.settings.completed(first, recovery, true);
+        if (discards_sequences) {
+            (void)server.residue.remove(residue::foreign_sequences);
+            (void)co_await run_internal(session, server, "DISCARD SEQUENCES");
+            if (session.client.is_over() || server.is_broken()) co_return true;
+        }
     }
     const bool is_served = co_await prepare_missing(session, server);
     if (!recovery.empty() && !server.is_broken() && !session.client.is_over()) {

@@ -405,9 +405,9 @@ bool must_discard_sequences(session_state& session, server_connection& server,
                             const routing::query_facts_ptr& sent)
 {
     auto& checkout = session.checkout;
-    if (!checkout.shares_connections() || server.node() != checkout.main_node() ||
-        session.transaction.status() == 'E')
-        return false;
+    if (!checkout.shares_connections() || server.node() != checkout.main_node()) return false;
+    // After an Execute, the server has either left the failed transaction or skips the rest.
+    if (session.transaction.status() == 'E' && !session.work().progress.has_executed) return false;
     const auto& first = sent->first();
     if (sent->is_self_contained &&
         (routing::begins_or_ends(first) || first.kind == routing::statement_kind::set))
@@ -427,8 +427,18 @@ bool must_discard_sequences(session_state& session, server_connection& server,
     return server.residue.remove(residue::foreign_sequences);
 }
 
+bool reads_foreign_sequences_after_failure(session_state& session, const server_connection& server)
+{
+    const auto& request = session.work().request;
+    return server.status == 'E' && server.residue.has(residue::foreign_sequences) &&
+           session.checkout.shares_connections() && server.node() == session.checkout.main_node() &&
+           request.items.empty() && request.facts && request.facts->is_multi() &&
+           sequence_use_of(session, request.facts).reads_values;
+}
+
 void discard_sequences_before_request(session_state& session, server_connection& server)
 {
+    if (session.transaction.status() == 'E') return;
     if (session.work().request.is_single_statement && session.work().request.plain_read) return;
     // DISCARD takes a snapshot, so it must follow such statements, inside the request.
     const auto precedes_snapshot = [](const request_message& item) {

@@ -83,6 +83,8 @@ void take_snapshot_in_request(worker_context& worker, server_connection& primary
 /// query might read them, or mix its own with them.
 bool must_discard_sequences(session_state& session, server_connection& server,
                             const routing::query_facts_ptr& sent);
+/// Returns true for a Query such as `ROLLBACK; SELECT lastval()` that would read such values.
+bool reads_foreign_sequences_after_failure(session_state& session, const server_connection& server);
 /// Sends DISCARD SEQUENCES before an extended request if necessary. Inside the request, it would
 /// make a statement that must run alone fail (25001). A request whose end has not arrived may still
 /// execute what it prepares.

@@ -37,7 +37,7 @@ void prepare_embedded_query(session_state& session, server_connection& server)
     if (!had_failed &&
         needs_earlier_snapshot(session.record, session.transaction, *work.request.facts))
         take_snapshot_in_request(session.worker(), server);
-    if (can_run && must_discard_sequences(session, server, work.request.facts))
+    if (must_discard_sequences(session, server, work.request.facts))
         discard_sequences_in_request(session.worker(), server);
     work.needed_statements.clear();
     for (const auto& each : work.request.facts->statements)

@@ -242,6 +242,19 @@ def test_a_query_after_a_rollback_without_sync_executes_the_sessions_own_stateme
                 assert answer_to(own, request) == answer_to(direct, request), (own_statement, request)
 
 
+def test_a_request_that_ends_a_failed_transaction_reads_no_sequence_values_of_others(cluster):
+    rollback, read = parse("ROLLBACK") + bind() + execute(), "SELECT lastval()"
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
+        for request in (query(f"ROLLBACK; {read}"), rollback + query(read),
+                        rollback + parse(read) + bind() + execute() + SYNC,
+                        rollback + FLUSH + parse(read) + bind() + execute() + SYNC):
+            with gate.wire() as own, gate.wire() as other:
+                assert not other.query("SELECT nextval('s')").error
+                own.query("BEGIN")
+                own.query("SET work_mem = 'nonsense'")
+                assert own.ask(request).error["C"] == "55000", request
+
+
 def test_a_chained_transaction_keeps_its_characteristics_beside_names_of_others(cluster):
     asked = "SELECT current_setting('transaction_isolation'), current_setting('own.setting', true) FROM place"
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as teller:
