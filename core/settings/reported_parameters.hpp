@@ -13,13 +13,17 @@ class reported_parameters {
 public:
     bool is_empty() const { return changed_.empty(); }
 
-    /// `at_login` is the value before the first change.
-    void change(std::string_view name, std::string_view value, std::string_view at_login)
+    /// `at_login` is the value before the first change. Returns false if an earlier change has
+    /// already given the client this value.
+    bool change(std::string_view name, std::string_view value, std::string_view at_login)
     {
         auto known = std::ranges::find(changed_, name, &parameter::name);
         if (known == changed_.end())
             known = changed_.insert(known, {std::string{name}, {}, std::string{at_login}});
+        else if (known->now == value)
+            return false;
         known->now = value;
+        return true;
     }
     /// Records that a rollback keeps the current value of each parameter whose name `is_kept`.
     template <class Predicate>

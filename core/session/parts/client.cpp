@@ -78,11 +78,12 @@ void client::set_application_name(std::string_view value)
     drop_values_of_pool();
 }
 
-void client::change_parameter(std::string_view name, std::string_view value,
+bool client::change_parameter(std::string_view name, std::string_view value,
                               std::string_view at_login)
 {
-    own_values().others.change(name, value, at_login);
+    const bool is_new = own_values().others.change(name, value, at_login);
     note_parameter(name, value);
+    return is_new;
 }
 
 void client::roll_back_parameters()

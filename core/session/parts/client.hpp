@@ -162,7 +162,8 @@ public:
     /// Applies a ParameterStatus. Some settings change how SQL is parsed.
     void note_parameter(std::string_view name, std::string_view value);
     /// Does the same after the login, when the end of the transaction may undo the change.
-    void change_parameter(std::string_view name, std::string_view value, std::string_view at_login);
+    /// Returns false if the client is known to have this value already.
+    bool change_parameter(std::string_view name, std::string_view value, std::string_view at_login);
     /// Records which parameters stay as they are if the transaction is lost.
     template <class Predicate>
     void commit_parameters(Predicate is_kept)

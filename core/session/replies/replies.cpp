@@ -193,8 +193,8 @@ bool on_parameter(session_state& session, server_connection& server,
     const bool is_abort = internal.has_failed() && server.status == 'T' &&
                           session.transaction.status() == 'T' &&
                           &server == session.checkout.main_connection();
-    if ((internal.is_reading() || is_internal_reply) && !internal.reports_parameters() && !is_abort)
-        return false;
+    const bool is_internal = internal.is_reading() || is_internal_reply;
+    if (is_internal && !internal.reports_parameters() && !is_abort) return false;
     session.transaction.require_primary();  // it reports the setting at transaction end
     session.work().commit.has_reported_parameter = true;
     if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
@@ -205,10 +205,11 @@ bool on_parameter(session_state& session, server_connection& server,
     if (reveals_standby && &server != session.checkout.main_connection()) return false;
     const auto at_login = std::ranges::find(server.parameters, parameter->name,
                                             &protocol::startup_parameters::value_type::first);
-    session.client.change_parameter(parameter->name, parameter->value,
-                                    at_login == server.parameters.end() ? parameter->value
-                                                                        : at_login->second);
-    return true;
+    const bool is_new = session.client.change_parameter(
+        parameter->name, parameter->value,
+        at_login == server.parameters.end() ? parameter->value : at_login->second);
+    // If the transaction has failed on a standby, that has reported the restored values.
+    return is_new || !is_internal;
 }
 
 /// Applies the effects of a completed statement to the session.
