@@ -31,6 +31,7 @@ enum class consumer : std::uint8_t {
     prelude,           ///< Nobody: a deferred BEGIN or a reset. An error loses the connection.
     commit_mark,       ///< The transaction ID query of resolve_commits. The client gets its errors.
     counter_baseline,  ///< The counters of catalog writes, read before a client's request.
+    sequence_reset,    ///< DISCARD SEQUENCES before a client's request, which an error cannot stop.
     lost_commit,       ///< It fails in place of a lost transaction's COMMIT; the client learns why.
 };
 

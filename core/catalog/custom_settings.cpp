@@ -59,6 +59,7 @@ void custom_settings::publish()
     std::ranges::set_union(scanned_.names, analyzed_.names, std::back_inserter(names));
     known made;
     made.has_computed_name = scanned_.has_computed_name || analyzed_.has_computed_name;
+    made.has_dblink = scanned_.has_dblink;
     made.are_too_many = names.size() > setting_count_max;
     if (!names.empty() && !made.are_too_many) {
         made.sql = values_sql(names);
@@ -89,7 +90,9 @@ custom_settings::known_ptr custom_settings::add_scan_result(std::span<const std:
         std::array<std::string_view, 1> fields;
         found.has_computed_name |= !routing::read_row(std::as_bytes(std::span{row}), fields);
         const auto code = routing::from_hex(fields[0]);
-        if (code.starts_with('s')) {
+        if (code == "d") {
+            found.has_dblink = true;
+        } else if (code.starts_with('s')) {
             const auto hints = routing::scan_settings(std::string_view{code}.substr(1));
             found.names.insert(hints.names.begin(), hints.names.end());
             found.has_computed_name |= hints.has_computed_name;

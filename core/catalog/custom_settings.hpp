@@ -26,6 +26,7 @@ public:
         std::string names_sql;
         bool has_computed_name = false;  ///< Some code computes the name of a setting.
         bool are_too_many = false;  ///< There are too many names to check; both texts are empty.
+        bool has_dblink = false;    ///< The scan has found that extension.
     };
     using known_ptr = std::shared_ptr<const known>;
 
@@ -45,6 +46,7 @@ private:
     struct name_set {
         std::set<std::string> names;
         bool has_computed_name = false;
+        bool has_dblink = false;
     };
     void publish();
 

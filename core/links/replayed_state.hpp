@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 #include <vector>
 
@@ -18,6 +19,11 @@ struct replayable_state {
     core::custom_names custom_names;  ///< The custom settings that it has defined on any server.
     prepared_statements prepared;
 
+    /// Records a statement that has succeeded, if routing::has_session_effects() holds for it.
+    void completed(const routing::statement_facts& facts, std::string_view text)
+    {
+        settings.completed(facts, text, true);
+    }
     /// Adds what may change the result of a query to its key in the query cache.
     template <class Key>
     void add_to(Key& key)
@@ -52,6 +58,19 @@ struct replayed_state {
 
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     std::vector<std::string> names_to_close;  ///< The session may have dropped these.
+
+    /// Returns the SQL that gives the connection what it lacks of the session's definitions: state
+    /// that no rollback or reset removes. Returns an empty string if it lacks none.
+    std::string missing_definitions(const replayable_state& session) const
+    {
+        if (custom_names == session.custom_names) return {};
+        return custom_names.statement_for(session.custom_names);
+    }
+    /// Records that this SQL has run.
+    void note_defined(const replayable_state& session)
+    {
+        custom_names.add_known(session.custom_names);
+    }
 
     bool has_defaults() const
     {

@@ -18,6 +18,7 @@ extern const std::string_view type_names;
 extern const std::string_view types;
 
 // These return one column.
+extern const std::string_view dblink_connections;
 extern const std::string_view effect_check;
 extern const std::string_view implicit_state;
 extern const std::string_view setting_sources;

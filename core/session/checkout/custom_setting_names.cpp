@@ -244,14 +244,6 @@ bool exposes_foreign_settings(const session_state& session, const server_connect
            would_pin_to_foreign_settings(session, server);
 }
 
-task<> define_custom_settings(session_state& session, server_connection& server)
-{
-    const auto sql = server.custom_names.statement_for(session.record.custom_names);
-    if (sql.empty() || server.status != 'I') co_return;
-    (void)co_await run_internal(session, server, sql);
-    server.custom_names.add_known(session.record.custom_names);
-}
-
 task<custom_settings::known_ptr> query_custom_settings(session_state& session,
                                                        server_connection& server)
 {
@@ -280,22 +272,24 @@ task<bool> confirm_names(session_state& session)
     co_return true;
 }
 
-task<> discover_custom_settings(session_state& session, server_connection& server)
+task<custom_settings::known_ptr> discover_custom_settings(session_state& session,
+                                                          server_connection& server)
 {
     if (!server.unconfirmed_names.is_empty()) co_await confirm_names_on(session, server);
     const bool has_run_code = server.residue.remove(residue::names_by_code);
-    if (!server.residue.remove(residue::names_by_triggers) && !has_run_code) co_return;
-    const auto known = co_await query_custom_settings(session, server);
+    if (!server.residue.remove(residue::names_by_triggers) && !has_run_code) co_return nullptr;
+    auto known = co_await query_custom_settings(session, server);
     const std::string query = known ? known->names_sql : "";
     if (!known || known->are_too_many || may_have_unlisted_settings(*known, server))
         add_defined(session, server, {});
-    if (query.empty()) co_return;
+    if (query.empty()) co_return known;
     const auto defined = (co_await run_state_query(session, server, query)).value_or("");
     for (std::string_view rest = defined; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
         add_defined(session, server, name);
         rest.remove_prefix(std::min(name.size() + 1, rest.size()));
     }
+    co_return known;
 }
 
 void expect_computed_names(session_state& session)

@@ -25,10 +25,6 @@ bool has_run_only_settings(const session_state& session, const server_connection
 /// portal of such a statement has run to its end.
 bool needs_portal_on(const session_work& work, int node);
 
-/// Defines the session's custom settings on a connection that is outside a transaction. Errors are
-/// ignored: a server that rejects a name (an extension has reserved the prefix) would reject it
-/// again.
-runtime::task<> define_custom_settings(session_state& session, server_connection& server);
 /// Returns the custom settings that the database's functions use, or null if the query fails.
 runtime::task<custom_settings::known_ptr> query_custom_settings(session_state& session,
                                                                 server_connection& server);
@@ -40,8 +36,9 @@ bool may_have_unlisted_settings(const custom_settings::known& names,
 /// run at all. Requires that no transaction is open. Always returns true: the session continues.
 runtime::task<bool> confirm_names(session_state& session);
 /// Finds the custom settings that user code may have defined on a server, unseen in the client's
-/// SQL.
-runtime::task<> discover_custom_settings(session_state& session, server_connection& server);
+/// SQL. Returns what is known of the database's code, or null if none has run.
+runtime::task<custom_settings::known_ptr> discover_custom_settings(session_state& session,
+                                                                   server_connection& server);
 
 /// If the request calls a function that computes the names of local settings, lets the session take
 /// a connection on which such code has run.

@@ -1,6 +1,6 @@
 #include "core/session/checkout/check_out.hpp"
 
-#include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/state_check.hpp"
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/session_state.hpp"
@@ -107,7 +107,7 @@ bool is_unused(const client& client, const server_connection& server)
            std::ranges::any_of(server.parameters, has_name);
 }
 
-/// Runs the reset queries. Returns false if one fails or times out.
+/// Runs the reset queries. Returns false if one fails or times out, or state outlasts them.
 task<bool> reset(session_state& session, server_connection& server)
 {
     auto& client = session.client;
@@ -136,9 +136,8 @@ task<bool> reset(session_state& session, server_connection& server)
         }
         break;
     }
-    // The names of custom settings survive every reset query.
-    if (is_clean) co_await discover_custom_settings(session, server);
-    co_return is_clean;
+    if (is_clean) (void)co_await discover_lasting_state(session, server);
+    co_return is_clean&& server.residue.can_be_reset();
 }
 
 }  // namespace

@@ -49,13 +49,14 @@ enum class setup_step : std::uint8_t {
     primary_identity,
     settings,
     application_name,
-    custom_settings,
+    definitions,
     // The steps above give a connection the state that outlasts transactions.
     foreign_statements,
     deferred_begin,
     snapshot,
     standby_part,  ///< A standby's isolation level, and its part of the transaction.
     channels,
+    sequence_values,
     prepared_statements,
     count,
 };
@@ -136,11 +137,9 @@ task<bool> join_standby(session_state& session, server_connection& server)
     co_return is_standby_ready(session, server);
 }
 
-bool lacks_custom_settings(session_state& session, const server_connection& server)
+bool lacks_definitions(session_state& session, const server_connection& server)
 {
-    const auto& own = session.record.custom_names;
-    return !(server.custom_names == own) && !session.checkout.is_exclusive &&
-           !server.custom_names.statement_for(own).empty();
+    return !session.checkout.is_exclusive && !server.missing_definitions(session.record).empty();
 }
 
 /// Returns the prepared statements of other sessions that the request could see.
@@ -207,8 +206,8 @@ bool must_discard_plans(const session_state& session, server_connection& server)
     case setup_step::application_name:  // Its Query drops the unnamed statement.
         return due_if(lacks_application_name(client, server),
                       work.needed_statements.empty() ? due::with_request : due::now);
-    case setup_step::custom_settings:
-        return due_if(server.status == 'I' && lacks_custom_settings(session, server));
+    case setup_step::definitions:
+        return due_if(server.status == 'I' && lacks_definitions(session, server));
     case setup_step::foreign_statements:
         return due_if(!visible_statements(session, server).empty());
     case setup_step::deferred_begin:
@@ -219,10 +218,10 @@ bool must_discard_plans(const session_state& session, server_connection& server)
     case setup_step::standby_part:
         return due_if(server.node() != checkout.main_node() && !is_standby_ready(session, server));
     case setup_step::channels: return due_if(session.channels.must_reclaim(server.node()));
+    case setup_step::sequence_values:
+        return due_if(!work.request.plain_read && reads_foreign_sequences(session, server));
     case setup_step::prepared_statements:
-        return due_if(
-            (!work.needed_statements.empty() && lacks_statements(record, work, server)) ||
-            (server.status == 'E' && reads_foreign_sequences_after_failure(session, server)));
+        return due_if(!work.needed_statements.empty() && lacks_statements(record, work, server));
     case setup_step::count: break;
     }
     return due::never;
@@ -241,7 +240,7 @@ bool blocks_pipeline(setup_step step, session_state& session, server_connection&
         return session.is_main(server)
                    ? !server.plan_age.is_current(client.catalog().name_hidden_at(), false)
                    : when_due(step, session, server) != due::never;
-    case setup_step::custom_settings: return lacks_custom_settings(session, server);
+    case setup_step::definitions: return lacks_definitions(session, server);
     case setup_step::prepared_statements: {
         if (work.request.replaces_unnamed()) return false;
         const auto& statement = *work.request.items.front().statement;
@@ -281,7 +280,7 @@ task<bool> run_step(setup_step step, session_state& session, server_connection& 
     case setup_step::settings: co_return co_await replay_settings(session, server);
     case setup_step::application_name:
         co_return co_await run_internal(session, server, application_name_sql(session.client));
-    case setup_step::custom_settings: co_await define_custom_settings(session, server); break;
+    case setup_step::definitions: co_await replay_definitions(session, server); break;
     case setup_step::foreign_statements: {
         internal_messages out{session.worker(), server};
         for (const auto& name : visible_statements(session, server)) out.drop_statement(name);
@@ -297,6 +296,7 @@ task<bool> run_step(setup_step step, session_state& session, server_connection& 
     // request.
     case setup_step::foreign_custom_settings:
     case setup_step::channels:
+    case setup_step::sequence_values:
     case setup_step::prepared_statements:
     case setup_step::count: break;
     }
@@ -336,9 +336,8 @@ task<bool> replay_in_one_batch(session_state& session, server_connection& server
                                const std::vector<std::string>& statements)
 {
     auto& worker = session.worker();
-    const auto& names = session.record.custom_names;
     const bool is_idle = server.status == 'I';
-    const auto defining = is_idle ? server.custom_names.statement_for(names) : std::string{};
+    const auto defining = is_idle ? server.missing_definitions(session.record) : std::string{};
     const bool asks_isolation =
         is_idle && server.isolation == connection_isolation::unknown && !session.is_main(server);
     {
@@ -350,7 +349,7 @@ task<bool> replay_in_one_batch(session_state& session, server_connection& server
         if (asks_isolation) send_internal_query(worker, server, isolation_query);
     }
     const auto result = co_await finish_internal(session, server);
-    if (!defining.empty()) server.custom_names.add_known(names);
+    if (!defining.empty()) server.note_defined(session.record);
     if (result && asks_isolation) server.isolation = isolation_named(result.value());
     co_return result.has_succeeded;
 }
@@ -546,6 +545,14 @@ task<bool> replay_settings(session_state& session, server_connection& server)
     server.settings_version = wanted;
     server.settings = settings;
     co_return true;
+}
+
+task<> replay_definitions(session_state& session, server_connection& server)
+{
+    const auto sql = server.missing_definitions(session.record);
+    if (sql.empty() || server.status != 'I') co_return;
+    (void)co_await run_internal(session, server, sql);
+    server.note_defined(session.record);
 }
 
 bool may_reset_inline(session_state& session, const request_framing& framing,

@@ -2,6 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/parts/session_state.hpp"
 
@@ -46,6 +47,8 @@ inline constexpr std::array follow_ups{
     follow_up{
         [](const session_state& session) { return session.record.prepared.has_undescribed(); },
         describe_sql_statements, false},
+    follow_up{[](const session_state& session) { return session.effects.has_unchecked_code(); },
+              check_after_discard, true},
 };
 
 // Replays a session's settings on a server connection.
@@ -59,6 +62,10 @@ inline bool lacks_application_name(const client& client, const server_connection
 std::string application_name_sql(const client& client);
 /// Replays the session's settings. Must complete before any message of the client is sent.
 runtime::task<bool> replay_settings(session_state& session, server_connection& server);
+/// Replays replayed_state::missing_definitions() on a connection that is outside a transaction.
+/// Errors are ignored: a server that rejects a name (an extension has reserved the prefix) would
+/// reject it again.
+runtime::task<> replay_definitions(session_state& session, server_connection& server);
 
 // A connection on which another client has run user code is reset before its next use. For a
 // session without settings, the reset goes with the request, which saves a round trip.

@@ -324,6 +324,18 @@ task<check_result> check_pin_causes(session_state& session, server_connection& s
     co_return found.empty() ? check_result::nothing : check_result::state;
 }
 
+/// Pins the session, as a call in its own SQL does, if user code has left a dblink connection open.
+/// Returns true then.
+task<bool> pin_for_lasting_state(session_state& session, server_connection& server)
+{
+    if (!co_await discover_lasting_state(session, server)) co_return false;
+    constexpr auto reason = "dblink_connect()";
+    session.pinning.unpin();
+    session.pinning.note_state(reason, server.node());
+    pin(session, reason);
+    co_return true;
+}
+
 /// If no connection has unknown state, the recorded settings determine name resolution again.
 void confirm_recorded_state(session_state& session)
 {
@@ -342,7 +354,7 @@ task<> check_standby(session_state& session, server_connection& server)
         found = co_await check_all_state(session, server);
     }
     if (found < check_result::state) {
-        co_await discover_custom_settings(session, server);
+        (void)co_await pin_for_lasting_state(session, server);
         co_return session.pinning.request_check();
     }
     if (!routing::is_unlikely(server.residue.uncertainty()) && !session.client.is_over())
@@ -368,11 +380,12 @@ task<> apply_primary_result(session_state& session, server_connection& server, c
         co_return tracker.confirm_pin(session.effects.may_have_temporary() ? cause::temporary_tables
                                                                            : cause::code);
     }
-    co_await discover_custom_settings(session, server);
+    const bool has_lasting_state = co_await pin_for_lasting_state(session, server);
     if (is_shared) co_return;
     tracker.unpin();
     // The end of a transaction that has written may still add state, or bring some back.
-    if (found == check_result::nothing && !tracker.traits().transaction_written) {
+    if (found == check_result::nothing && !has_lasting_state &&
+        !tracker.traits().transaction_written) {
         pinning.forget_state();
         pinning.forget_requests();
     }
@@ -502,7 +515,7 @@ task<> check_session_state(session_state& session)
         if (server.settings_version != record.settings.version()) {
             // Replaying custom settings defines their names, which must be recorded for the
             // connection.
-            co_await define_custom_settings(session, server);
+            co_await replay_definitions(session, server);
             if (!co_await replay_settings(session, server)) co_return;
         }
         const bool is_untouched = !server.residue.has(residue::pinning_state) &&
@@ -518,8 +531,9 @@ task<> check_session_state(session_state& session)
     }
     confirm_recorded_state(session);
     if (worst > check_result::channels) co_return;
-    for (std::size_t i = 0; i < checkout.connections.size(); ++i)
-        co_await discover_custom_settings(session, *checkout.connections[i]);
+    for (std::size_t i = 0; i < checkout.connections.size(); ++i) {
+        if (co_await pin_for_lasting_state(session, *checkout.connections[i])) co_return;
+    }
     if (with_channels) {
         session.pinning.note_state("LISTEN", with_channels->node());
         if (!co_await session.channels.share(*with_channels)) co_return;
@@ -551,6 +565,24 @@ task<> check_state_for_request(session_state& session, const request_route& rout
         co_await check_primary(session, *checkout.main_connection());
     show_read_pin(session);
     confirm_recorded_state(session);
+}
+
+task<bool> discover_lasting_state(session_state& session, server_connection& server)
+{
+    const auto known = co_await discover_custom_settings(session, server);
+    if (!known || !known->has_dblink) co_return false;
+    const auto has_connection = co_await run_internal(
+        session, server, routing::queries::dblink_connections, query_purpose::state_check);
+    if (has_connection.value() != "off") server.residue.add(residue::permanent_state);
+    co_return has_connection.value() == "on";
+}
+
+task<bool> check_after_discard(session_state& session)
+{
+    session.effects.confirm_code();
+    for (std::size_t i = 0; i < session.checkout.connections.size(); ++i)
+        (void)co_await discover_lasting_state(session, *session.checkout.connections[i]);
+    co_return true;
 }
 
 runtime::task<> rule_out_implicit_state(session_state& session, server_connection& server)

@@ -97,7 +97,7 @@ void prepare_by_name(session_state& session, server_connection& server,
     out.sync().send();
 }
 
-/// Sends the client the error of a statement that could not be prepared again, and fails its
+/// Sends the client the error of an internal message that its request needed, and fails its
 /// transaction as a server's error would.
 task<> report_replay_failure(session_state& session)
 {
@@ -136,7 +136,7 @@ void prepare_and_describe(session_state& session, server_connection& server,
     out.describe_statement(name).run_each(switching.restore).sync().send();
 }
 
-/// A failed transaction cannot prepare what `ROLLBACK; EXECUTE p` needs. Returns a command that
+/// A failed transaction cannot run what `ROLLBACK; EXECUTE p` needs first. Returns a command that
 /// ends the failure and leaves the first statement of such a Query the same effect, or an empty
 /// string.
 std::string recovery_for(session_state& session, server_connection& server)
@@ -145,7 +145,7 @@ std::string recovery_for(session_state& session, server_connection& server)
     if (server.status != 'E' || !facts || !facts->is_multi() ||
         !session.work().request.items.empty() ||
         !(lacks_statements(session.record, session.work(), server) ||
-          reads_foreign_sequences_after_failure(session, server)))
+          reads_foreign_sequences(session, server)))
         return {};
     const auto& first = facts->first();
     if (ends_transaction(first)) return "ROLLBACK AND CHAIN";
@@ -175,6 +175,18 @@ bool executes(const routing::query_facts& text, const std::string& name)
     return std::ranges::any_of(text.statements, [&name](const routing::statement_facts& each) {
         return each.kind == statement_kind::execute && each.name == name;
     });
+}
+
+/// Returns false if that fails. The client then has the error, in place of a wrong value.
+task<bool> discard_foreign_sequences(session_state& session, server_connection& server)
+{
+    if (server.status == 'E' || !server.ledger.is_idle() ||
+        !reads_foreign_sequences(session, server) ||
+        !discard_sequences_before_request(session, server))
+        co_return true;
+    if (co_await finish_internal(session, server)) co_return true;
+    if (!session.client.is_over() && !server.is_broken()) co_await report_replay_failure(session);
+    co_return false;
 }
 
 task<bool> prepare_missing(session_state& session, server_connection& server)
@@ -238,7 +250,6 @@ task<bool> replay_statements(session_state& session, server_connection& server)
 {
     const auto recovery = recovery_for(session, server);
     if (!recovery.empty()) {
-        const bool discards_sequences = reads_foreign_sequences_after_failure(session, server);
         // The command undoes settings in place of the client's own.
         session.work().internal.report_parameters(true);
         const auto has_recovered = co_await run_internal(session, server, recovery);
@@ -248,13 +259,10 @@ task<bool> replay_statements(session_state& session, server_connection& server)
             session.record.settings.rolled_back();
         else
             session.record.settings.completed(first, recovery, true);
-        if (discards_sequences) {
-            (void)server.residue.remove(residue::foreign_sequences);
-            (void)co_await run_internal(session, server, "DISCARD SEQUENCES");
-            if (session.client.is_over() || server.is_broken()) co_return true;
-        }
     }
-    const bool is_served = co_await prepare_missing(session, server);
+    bool is_served = co_await discard_foreign_sequences(session, server);
+    if (session.client.is_over() || server.is_broken()) co_return true;
+    if (is_served) is_served = co_await prepare_missing(session, server);
     if (!recovery.empty() && !server.is_broken() && !session.client.is_over()) {
         (void)co_await run_internal(session, server,
                                     R"(ROLLBACK TO "pgtorii: the transaction has failed before")");

@@ -233,6 +233,34 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
     return use;
 }
 
+bool cannot_use_sequences(const routing::query_facts& text)
+{
+    return text.is_self_contained && (routing::begins_or_ends(text.first()) ||
+                                      text.first().kind == routing::statement_kind::set);
+}
+
+/// Returns true if `test` holds for a text that the current request may run, and DISCARD SEQUENCES
+/// can precede the request. Otherwise that command goes directly before its Execute.
+bool is_true_before_request(const session_state& session, const server_connection& server,
+                            const auto& test)
+{
+    const auto& request = session.work().request;
+    if (request.items.empty()) return request.facts && test(request.facts);
+    // DISCARD takes a snapshot, so it must follow such statements.
+    const auto precedes_snapshot = [](const request_message& item) {
+        return item.is(routing::statement_kind::begin) ||
+               (item.facts() && must_precede_snapshot(item.facts()->first()));
+    };
+    if (session.transaction.status() == 'E' ||
+        (server.status == 'T' && request.has_message(precedes_snapshot)))
+        return false;
+    return request.has_message([&](const request_message& item) {
+        const bool prepares = item.type == 'P' || item.type == 'B';
+        const bool may_run = item.type == 'E' || (prepares && !request.has_end);
+        return may_run && item.facts() && test(item.facts());
+    });
+}
+
 }  // namespace
 
 bool lacks_statement(session_record& record, server_connection& server,
@@ -407,10 +435,8 @@ bool must_discard_sequences(session_state& session, server_connection& server,
     auto& checkout = session.checkout;
     if (!checkout.shares_connections() || server.node() != checkout.main_node()) return false;
     // After an Execute, the server has either left the failed transaction or skips the rest.
-    if (session.transaction.status() == 'E' && !session.work().progress.has_executed) return false;
-    const auto& first = sent->first();
-    if (sent->is_self_contained &&
-        (routing::begins_or_ends(first) || first.kind == routing::statement_kind::set))
+    if ((server.status == 'E' && !session.work().progress.has_executed) ||
+        cannot_use_sequences(*sent))
         return false;
     const auto use = sequence_use_of(session, sent);
     if (use.advances && session.client.settings->pin_sequence_numbers && !use.is_unlikely)
@@ -422,37 +448,34 @@ bool must_discard_sequences(session_state& session, server_connection& server,
     if (!checkout.sequences.note_use(server, use, is_alone)) return false;
     // DISCARD takes a snapshot, and would make `SET TRANSACTION ...; INSERT ...` fail.
     if (server.status == 'T' && !use.reads_values &&
-        first.begin_isolation != routing::isolation::unspecified)
+        sent->first().begin_isolation != routing::isolation::unspecified)
         return false;
     return server.residue.remove(residue::foreign_sequences);
 }
 
-bool reads_foreign_sequences_after_failure(session_state& session, const server_connection& server)
+bool reads_foreign_sequences(session_state& session, const server_connection& server)
 {
-    const auto& request = session.work().request;
-    return server.status == 'E' && server.residue.has(residue::foreign_sequences) &&
-           session.checkout.shares_connections() && server.node() == session.checkout.main_node() &&
-           request.items.empty() && request.facts && request.facts->is_multi() &&
-           sequence_use_of(session, request.facts).reads_values;
+    if (!server.residue.has(residue::foreign_sequences) || !session.checkout.shares_connections() ||
+        server.node() != session.checkout.main_node())
+        return false;
+    return is_true_before_request(session, server, [&](const routing::query_facts_ptr& text) {
+        return !cannot_use_sequences(*text) && sequence_use_of(session, text).reads_values;
+    });
 }
 
-void discard_sequences_before_request(session_state& session, server_connection& server)
+bool discard_sequences_before_request(session_state& session, server_connection& server)
 {
-    if (session.transaction.status() == 'E') return;
-    if (session.work().request.is_single_statement && session.work().request.plain_read) return;
-    // DISCARD takes a snapshot, so it must follow such statements, inside the request.
-    const auto precedes_snapshot = [](const request_message& item) {
-        return item.is(routing::statement_kind::begin) ||
-               (item.facts() && must_precede_snapshot(item.facts()->first()));
+    const auto& request = session.work().request;
+    if (request.is_single_statement && request.plain_read) return false;
+    const auto must_discard = [&](const routing::query_facts_ptr& text) {
+        return must_discard_sequences(session, server, text);
     };
-    if (server.status == 'T' && session.work().request.has_message(precedes_snapshot)) return;
-    const bool is_needed = session.work().request.has_message([&](const request_message& item) {
-        const bool prepares = item.type == 'P' || item.type == 'B';
-        const bool may_run = item.type == 'E' || (prepares && !session.work().request.has_end);
-        return may_run && item.facts() && must_discard_sequences(session, server, item.facts());
-    });
-    if (!is_needed) return;
-    internal_messages{session.worker(), server}.run("DISCARD SEQUENCES").sync().send();
+    if (!is_true_before_request(session, server, must_discard)) return false;
+    internal_messages{session.worker(), server, consumer::sequence_reset}
+        .run("DISCARD SEQUENCES")
+        .sync()
+        .send();
+    return true;
 }
 
 void discard_sequences_in_request(worker_context& worker, server_connection& server)

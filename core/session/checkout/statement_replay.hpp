@@ -53,8 +53,9 @@ void prepare_for_message(session_state& session, server_connection& server,
 
 // Prepares statements on a server connection before a request is sent, and waits for the result.
 
-/// Prepares the statements that a Query names and `server` lacks. Returns false if the one to run
-/// cannot be prepared (its table is gone); the client then has PostgreSQL's error.
+/// Prepares the statements that a Query names and `server` lacks, and discards the sequence values
+/// that the request must not read. Returns false if that fails, as when the table of the statement
+/// to run is gone; the client then has PostgreSQL's error.
 runtime::task<bool> replay_statements(session_state& session, server_connection& server);
 /// Learns the parameter types of the statements that PREPARE has created. Requires that no
 /// transaction is open, which an error of the Describe would abort. Always returns true.
@@ -83,12 +84,13 @@ void take_snapshot_in_request(worker_context& worker, server_connection& primary
 /// query might read them, or mix its own with them.
 bool must_discard_sequences(session_state& session, server_connection& server,
                             const routing::query_facts_ptr& sent);
-/// Returns true for a Query such as `ROLLBACK; SELECT lastval()` that would read such values.
-bool reads_foreign_sequences_after_failure(session_state& session, const server_connection& server);
-/// Sends DISCARD SEQUENCES before an extended request if necessary. Inside the request, it would
-/// make a statement that must run alone fail (25001). A request whose end has not arrived may still
-/// execute what it prepares.
-void discard_sequences_before_request(session_state& session, server_connection& server);
+/// Returns true if the current request would read such values. The server must then have confirmed
+/// DISCARD SEQUENCES before the request is sent.
+bool reads_foreign_sequences(session_state& session, const server_connection& server);
+/// Sends DISCARD SEQUENCES before the current request if necessary, and returns true then. Inside
+/// the request, it would make a statement that must run alone fail (25001). A request whose end has
+/// not arrived may still execute what it prepares.
+bool discard_sequences_before_request(session_state& session, server_connection& server);
 /// Sends DISCARD SEQUENCES in the middle of a request.
 void discard_sequences_in_request(worker_context& worker, server_connection& server);
 

@@ -170,6 +170,7 @@ public:
     void note_unknown_state() { may_have_unknown_state_ = true; }
     void note_search_path_change() { search_path_may_differ_ = true; }
     void note_unconfirmed_names() { has_unconfirmed_names_ = true; }
+    void note_unchecked_code() { has_unchecked_code_ = true; }
     void note_unknown_code_on_primary() { commit_may_run_code_ = true; }
     /// A server may have parsed a shared prepared statement under an unrecorded setting, such as
     /// TimeZone.
@@ -184,6 +185,7 @@ public:
     /// A server has reported search_path and the role. Returns true if they were uncertain.
     bool confirm_search_path() { return std::exchange(search_path_may_differ_, false); }
     void confirm_names() { has_unconfirmed_names_ = false; }
+    void confirm_code() { has_unchecked_code_ = false; }
     void confirm_temporary(bool exist) { may_have_temporary_ = exist; }
     void note_discard_all() { search_path_may_differ_ = may_have_temporary_ = false; }
     void end_transaction() { commit_may_run_code_ = false; }
@@ -199,6 +201,8 @@ public:
     /// Returns true if a server must still be asked which custom settings or roles the session has
     /// set.
     bool has_unconfirmed_names() const { return has_unconfirmed_names_; }
+    /// Returns true if DISCARD ALL has ended the pin for user code before a state check.
+    bool has_unchecked_code() const { return has_unchecked_code_; }
     /// Returns true if deferred triggers or cursors WITH HOLD may run unknown code.
     bool commit_may_run_code() const { return commit_may_run_code_; }
     /// Returns true if temporary objects may hide permanent ones of the same name.
@@ -222,6 +226,7 @@ private:
     bool may_have_unknown_state_ = false;
     bool search_path_may_differ_ = false;
     bool has_unconfirmed_names_ = false;
+    bool has_unchecked_code_ = false;
     bool commit_may_run_code_ = false;
     bool has_private_plans_ = false;
     bool may_have_temporary_ = false;

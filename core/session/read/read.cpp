@@ -5,6 +5,8 @@
 #include "core/session/parts/session_state.hpp"
 #include "protocol/message.hpp"
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 #include <utility>
 
@@ -136,6 +138,21 @@ request_framing next_segment(session_state& session, server_connection& server)
         }
         if (!client.read_more(wanted)) return {};
     }
+}
+
+std::size_t insert_sync(session_state& session, std::size_t offset)
+{
+    auto& client = session.client;
+    constexpr std::array sync{std::byte{'S'}, std::byte{0}, std::byte{0}, std::byte{0},
+                              std::byte{4}};
+    // The Sync does the work of a Flush, which alone would tie the next part to the primary.
+    const auto next = protocol::whole_message(client.unread().subspan(offset));
+    if (next && next->type == 'H' && next->body.empty())
+        std::ranges::copy(sync, client.input.bytes().subspan(offset).begin());
+    else
+        client.input.insert(offset, sync);
+    session.stream.note_inserted_sync();
+    return offset + sync.size();
 }
 
 void note_rare_events(session_state& session, std::uint32_t events)

@@ -20,6 +20,10 @@ request_framing read_request(session_state& session);
 /// from the client if necessary. After an error, drops everything up to the Sync.
 request_framing next_segment(session_state& session, server_connection& server);
 
+/// Ends a request early, with a Sync at this offset in the client's input. The client does not get
+/// its ReadyForQuery. Returns the length of the input up to there.
+std::size_t insert_sync(session_state& session, std::size_t offset);
+
 /// Handles completed cancel requests, an expired currval() reservation, eviction and changed idle
 /// limits.
 void note_rare_events(session_state& session, std::uint32_t events);

@@ -8,6 +8,7 @@
 #include "core/session/failure/refusal.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
+#include "core/session/read/read.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/send/send.hpp"
@@ -27,10 +28,8 @@ void prepare_embedded_query(session_state& session, server_connection& server)
 {
     auto& work = session.work();
     if (server.ledger.is_skipping()) return;
-    // An Execute in a failed transaction either ends the failure or makes the server skip the
-    // Query. Without one, the server accepts only Close.
+    // An Execute has either ended the failure, or makes the server skip the Query.
     const bool had_failed = session.transaction.status() == 'E';
-    const bool can_run = !had_failed || work.progress.has_executed;
     for (const auto& name :
          foreign_statements(session.record, session.checkout, work, server, *work.request.facts))
         internal_messages{session.worker(), server}.drop_statement(name).send();
@@ -43,11 +42,8 @@ void prepare_embedded_query(session_state& session, server_connection& server)
     for (const auto& each : work.request.facts->statements)
         require_named_statements(session.client, session.record, work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
-        if (!lacks_statement(session.record, server, *each, each->name)) continue;
-        if (can_run)
+        if (lacks_statement(session.record, server, *each, each->name))
             replay_in_request(session, server, *each);
-        else
-            internal_messages{session.worker(), server}.drop_statement(each->name).send();
     }
 }
 
@@ -254,7 +250,12 @@ bool forward_client(session_state& session, server_connection& server)
             has_read = has_progressed = true;
             continue;
         }
-        if (header->type == 'd') {
+        // A failed transaction accepts nothing that the Query may need first. A Sync has no effect
+        // there, and makes the Query a request of its own.
+        if (header->type == 'Q' && session.transaction.status() == 'E' &&
+            !work.progress.has_executed) {
+            insert_sync(session, 0);
+        } else if (header->type == 'd') {
             forward_copy_data(client, stream, server, *header);
         } else if (!forward_message(session, server, *header)) {
             break;

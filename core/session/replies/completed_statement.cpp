@@ -191,6 +191,9 @@ void apply_effects(session_state& session, server_connection& server,
         forget_statements(record, session.checkout, work, server, {});
         session.checkout.sequences.forget(session.checkout.connections);
         session.pinning.doubt_state();
+        if (session.checkout.shares_connections() && server.residue.has(residue::names_by_code) &&
+            !work.progress.pins)
+            session.effects.note_unchecked_code();
         // A later statement of the same request may have pinned the session again.
         if (!work.progress.pins) session.pinning.unpin();
         if (record.tracker.request_is_single()) {
@@ -216,7 +219,7 @@ void apply_effects(session_state& session, server_connection& server,
     pin_for_unparsed_text(session, server, facts);
     if (facts.change != routing::setting_change::none)
         note_setting(session, facts.change, facts.name);
-    record.settings.completed(facts, text, true);
+    record.completed(facts, text);
     if (routing::is_savepoint_command(facts) && record.tracker.is_shareable() &&
         !record.settings.keep_savepoint_command(text))
         record.tracker.keep_transaction();

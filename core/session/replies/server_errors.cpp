@@ -308,7 +308,9 @@ bool on_error(session_state& session, server_connection& server, std::span<const
         session.client.wants_cancel |= code == "57014";
         return false;
     }
-    if (reply.consumer == consumer::internal || reply.consumer == consumer::prelude) {
+    if (reply.consumer == consumer::sequence_reset) server.residue.add(residue::foreign_sequences);
+    if (reply.consumer == consumer::internal || reply.consumer == consumer::prelude ||
+        reply.consumer == consumer::sequence_reset) {
         work.internal.fail(fields.to_error());
         return false;
     }

@@ -3,6 +3,7 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/read/read.hpp"
 #include "core/settings/setting_kinds.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
@@ -385,16 +386,7 @@ void split_batch(session_state& session, request_framing& framing)
         length = is_close ? std::optional{framing.bytes} : find_split(session);
     if (!length) length = find_split_before_snapshot(session, framing);
     if (!length || *length > framing.bytes) return;
-    constexpr std::array sync{std::byte{'S'}, std::byte{0}, std::byte{0}, std::byte{0},
-                              std::byte{4}};
-    // The Sync does the work of a Flush, which alone would tie the next part to the primary.
-    const auto next = protocol::whole_message(client.unread().subspan(*length));
-    if (next && next->type == 'H' && next->body.empty())
-        std::ranges::copy(sync, client.input.bytes().subspan(*length).begin());
-    else
-        client.input.insert(*length, sync);
-    session.stream.note_inserted_sync();
-    framing = {.type = request_framing::kind::extended, .bytes = *length + sync.size()};
+    framing = {.type = request_framing::kind::extended, .bytes = insert_sync(session, *length)};
 }
 
 bool may_await_sync(const session_state& session)

@@ -261,8 +261,8 @@ void send_request(session_state& session, server_connection& server, const reque
     if (server.catalog_counters.wants_baseline(session.now()) && is_new && is_idle &&
         server.node() == main && transaction.status() == 'I' && framing.is_whole) [[unlikely]]
         queue_counter_baseline(session, server);
-    if (framing.type != request_framing::kind::query && is_idle)
-        discard_sequences_before_request(session, server);
+    if (!work.request.items.empty() && is_idle)
+        (void)discard_sequences_before_request(session, server);
     begin_segment(session, server, framing);
     server.last_request_at = session.now();
     if (resets) queue_reset(session, server);

@@ -242,12 +242,31 @@ def test_a_query_after_a_rollback_without_sync_executes_the_sessions_own_stateme
                 assert answer_to(own, request) == answer_to(direct, request), (own_statement, request)
 
 
+def test_a_query_after_messages_without_sync_ends_a_failed_transaction_as_on_the_server(cluster):
+    starts = (parse("ROLLBACK"), close_statement("x") + FLUSH, parse("SELECT 1"))
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as own, gate.wire() as other, \
+            wire.Wire(cluster.primary.port).log_in(user="postgres") as direct:
+        for client, text in ((own, "own"), (direct, "own"), (other, "other")):
+            client.query(f"PREPARE p AS SELECT '{text}'")
+        for start, end in itertools.product(starts, ("ROLLBACK", "COMMIT", "ROLLBACK TO a")):
+            assert other.query("EXECUTE p").one == "other"
+            # After the failed Parse, the server skips the Query up to a Sync.
+            ending = start + query(f"{end}; EXECUTE p") + (SYNC if start == starts[-1] else b"")
+            for request in (query("BEGIN; SAVEPOINT a"), query("SET work_mem = 'nonsense'")):
+                assert answer_to(own, request) == answer_to(direct, request)
+            assert [replies.comparable(each) for each in own.ask(ending).messages] == \
+                [replies.comparable(each) for each in direct.ask(ending).messages], ending
+            assert answer_to(own, query("ROLLBACK")) == answer_to(direct, query("ROLLBACK"))
+
+
 def test_a_request_that_ends_a_failed_transaction_reads_no_sequence_values_of_others(cluster):
     rollback, read = parse("ROLLBACK") + bind() + execute(), "SELECT lastval()"
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
         for request in (query(f"ROLLBACK; {read}"), rollback + query(read),
                         rollback + parse(read) + bind() + execute() + SYNC,
-                        rollback + FLUSH + parse(read) + bind() + execute() + SYNC):
+                        rollback + FLUSH + parse(read) + bind() + execute() + SYNC,
+                        parse("ROLLBACK") + query(f"ROLLBACK; {read}"),
+                        close_statement("x") + FLUSH + query(f"COMMIT; {read}")):
             with gate.wire() as own, gate.wire() as other:
                 assert not other.query("SELECT nextval('s')").error
                 own.query("BEGIN")
