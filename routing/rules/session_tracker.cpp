@@ -326,6 +326,7 @@ void session_tracker::set_isolation(const statement_facts& facts)
     } else if (facts.kind == sk::set && facts.name == "transaction_isolation") {
         is_plain_ = is_shareable_ = false;
         if (facts.begin_isolation != isolation::unspecified) isolation_ = facts.begin_isolation;
+        modes_.change(facts);
     }
     // A reader gets what SET and RESET of one setting change, not more.
     if (is_reset) is_shareable_ = false;

@@ -94,6 +94,12 @@ public:
         lost_transaction();
         modes_ = modes;
     }
+    /// A failed transaction with modes() stands in for the lost one. AND CHAIN passes them on.
+    void replaced_transaction()
+    {
+        ready('E');
+        isolation_ = modes_.level;
+    }
     /// Between these two, a transaction that has only begun counts as not begun.
     void suspend_transaction() { status_ = 'I'; }
     void resume_transaction() { status_ = 'T'; }

@@ -152,7 +152,7 @@ task<bool> replace_lost_transaction(session_state& session, request_framing& fra
             session, *server, "the server that had this transaction was lost");
     if (client.is_over()) co_return false;
     if (is_replaced) {
-        session.record.tracker.ready('E');
+        session.record.tracker.replaced_transaction();
         transaction.end_replacement(server->node(), unreported);
         co_return true;
     }

@@ -82,7 +82,9 @@ void end_lost_request(session_state& session, const loss_situation& situation,
                       const protocol::pg_error& error)
 {
     auto& work = session.work();
-    const bool may_be_done = work.progress.is_query() && loss_of(situation) == loss::rolled_back;
+    // An Execute before the Query may lack its result.
+    const bool may_be_done = work.progress.is_query() && !work.progress.has_executed &&
+                             loss_of(situation) == loss::rolled_back;
     const auto* const end = may_be_done ? transaction_end_of_query(work) : nullptr;
     if (end && end->kind == statement_kind::rollback)
         session.worker().replies.command_complete("ROLLBACK");
