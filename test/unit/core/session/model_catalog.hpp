@@ -62,7 +62,8 @@ inline row_list rows_for_key(std::string_view sql, const std::string& key)
 }
 
 /// Returns nullopt unless `sql` is a catalog query. `keys` is its first parameter, an array.
-inline std::optional<row_list> catalog_rows(std::string_view sql, std::string_view keys)
+inline std::optional<row_list> catalog_rows(std::string_view sql, std::string_view keys,
+                                            bool has_temporary_table)
 {
     namespace queries = routing::queries;
     if (!sql.contains("/* pgtorii: ")) return std::nullopt;
@@ -74,8 +75,9 @@ inline std::optional<row_list> catalog_rows(std::string_view sql, std::string_vi
     if (sql == queries::environment) return row_list{{"", "encoding", "0", "UTF8", "", ""}};
     if (sql == queries::effect_check) {
         const std::vector<std::string_view> counters(19, "0 0 0 0 0 0");
-        return row_list{{fmt::format("on\1{0}\1{0}\1{0}\1{1}\1{{}}\1{2}", 1,
-                                     fmt::join(counters, ","), signature)}};
+        return row_list{
+            {fmt::format("on\1{0}\1{0}\1{0}\1{1}\1{{{2}}}\1{3}", 1, fmt::join(counters, ","),
+                         has_temporary_table ? hex("scratch") : "", signature)}};
     }
     if (sql == queries::search_path)
         return row_list{{"", "schema", "1", hex("pg_catalog"), "", ""},

@@ -8,9 +8,11 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
 #include <string_view>
@@ -24,12 +26,15 @@
 //     SELECT writes(7)                does the same
 //     SELECT (7) FROM writing_view    calls that function
 //     SELECT secretly_writes(7)       does the same, although the catalog shows a read
-//     SELECT 7 FROM t                 returns "7|work_mem|TimeZone|the visible rows"
+//     SELECT 7 FROM t                 returns "7|the settings|the visible rows"
 //     SELECT secretly_sets(7)         also leaves a setting that the catalog does not show
 //     SELECT 1/0                      fails
 //     DO $$ ... '3MB' ... $$          sets work_mem
+//     SELECT setval('s', 7)           makes currval() return 7
+//     SELECT 7 FROM scratch           fails unless that temporary table exists
 //
-// It also has transaction control, SET and RESET, PREPARE, one advisory lock and one held cursor.
+// It also has transaction control, SET, set_config() and RESET, PREPARE, one advisory lock and one
+// held cursor. Under REPEATABLE READ, a read tells how many others have had its snapshot.
 // Numbers from 50 on belong to another client, whose reads show any state that the first has left.
 
 namespace pgtorii::core::model {
@@ -71,6 +76,8 @@ inline bool is_of_other_client(std::string_view sql)
 {
     return is_read_or_write(sql) && number_in(sql) >= 50 && number_in(sql) < 900;
 }
+
+inline constexpr std::array setting_names{"TimeZone", "work_mem", "app.tenant"};
 
 struct result {
     std::string tag{};
@@ -122,6 +129,7 @@ public:
     void fail()
     {
         has_failed_ = true;
+        has_recent_currval_ = false;
         now_ = savepoints_.empty() ? committed_ : savepoints_.back().second;
     }
     /// Ends a transaction outside a block. Returns the SQLSTATE of a commit that fails, or nothing.
@@ -133,6 +141,9 @@ public:
     bool is_in_lookup() const { return !savepoints_.empty() && savepoints_[0].first == "pgtorii"; }
     /// Returns true once after a commit that has waited for a silent standby.
     bool take_unconfirmed_commit() { return std::exchange(has_unconfirmed_commit_, false); }
+    /// Returns true if the current transaction has set the value of currval(), and has had no error
+    /// since. Otherwise a session may lose that value.
+    bool has_recent_currval() const { return has_recent_currval_; }
     std::string setting(const std::string& name) const
     {
         if (now_.local_settings.contains(name)) return now_.local_settings.at(name);
@@ -150,13 +161,17 @@ private:
         std::map<std::string, std::string> local_settings;
         bool has_hidden_setting = false;
         bool has_cursor = false;
+        bool has_temporary_table = false;
     };
+
+    bool is_read_only() const { return *server_ == role::standby || modes_.contains("READ ONLY"); }
+    bool is_repeatable_read() const { return modes_.contains("REPEATABLE READ"); }
 
     // The following functions return an SQLSTATE, or nothing after a success.
 
     std::string insert(std::string_view sql)
     {
-        if (*server_ == role::standby) return "25006";
+        if (is_read_only()) return "25006";
         assign_xid();
         now_.new_rows.push_back(text_between(sql, "(", ')'));
         return {};
@@ -172,6 +187,9 @@ private:
             const auto name = text_between(sql, " ", ' ');
             return statements.emplace(name, prepared_text{std::string{sql}}).second ? "" : "42P05";
         }
+        if (tag == "DEALLOCATE" && !sql.ends_with("ALL"))
+            return statements.erase(text_between(sql, " ", ' ')) > 0 ? "" : "26000";
+        if (tag == "CREATE" || tag == "DROP") return use_temporary_table(tag);
         if (tag == "DECLARE" || tag == "CLOSE") return use_cursor(sql, tag);
         if (tag == "SAVEPOINT" || tag == "RELEASE" || sql.starts_with("ROLLBACK TO"))
             return use_savepoint(sql, tag);
@@ -179,13 +197,37 @@ private:
             const bool chains = sql.ends_with("AND CHAIN");
             if (chains && !is_in_block_) return "25P01";
             if (has_failed_ || tag == "ABORT") tag = "ROLLBACK";
+            const auto modes = modes_;
             auto sqlstate = end_transaction(tag == "COMMIT");
             is_in_block_ = chains && sqlstate.empty();
+            if (is_in_block_) modes_ = modes;
             return sqlstate;
         }
-        if (tag == "BEGIN") is_in_block_ = true;
+        if (tag == "BEGIN" && !std::exchange(is_in_block_, true)) modes_ = sql;
         if (tag == "DISCARD") tag = sql;
         change_state(sql);
+        return {};
+    }
+
+    std::string use_temporary_table(std::string& tag)
+    {
+        const bool creates = tag == "CREATE";
+        tag += " TABLE";
+        if (is_read_only()) return "25006";
+        if (now_.has_temporary_table == creates) return creates ? "42P07" : "42P01";
+        now_.has_temporary_table = creates;
+        return {};
+    }
+
+    std::string use_sequence(std::string_view sql, row_list& rows)
+    {
+        if (sql.contains("setval(")) {
+            if (is_read_only()) return "25006";
+            currval_ = number_in(sql);
+            has_recent_currval_ = true;
+        }
+        if (!currval_) return "55000";
+        rows = {{std::to_string(*currval_)}};
         return {};
     }
 
@@ -237,7 +279,9 @@ private:
         now_ = committed_;
         savepoints_.clear();
         xid_ = 0;
-        is_in_block_ = has_failed_ = false;
+        modes_.clear();
+        snapshot_use_count_ = 0;
+        is_in_block_ = has_failed_ = has_recent_currval_ = false;
         return wants_commit && violates ? "23505" : "";
     }
 
@@ -250,8 +294,15 @@ private:
             sql.remove_prefix(sql.find("SELECT"));
         }
         if (sql == "SELECT 1/0") return "22012";
-        if (auto rows = catalog_rows(sql, parameter)) {
+        if (auto rows = catalog_rows(sql, parameter, now_.has_temporary_table)) {
             done.rows = *std::move(rows);
+        } else if (sql.contains("val('s'")) {
+            if (auto sqlstate = use_sequence(sql, done.rows); !sqlstate.empty()) return sqlstate;
+        } else if (sql.ends_with(" FROM scratch")) {
+            if (!now_.has_temporary_table) return "42P01";
+            done.rows = {{read(sql)}};
+        } else if (sql.contains("set_config('work_mem'") || sql.contains("set_config('app.")) {
+            done.rows = {{set_config(sql)}};
         } else if (sql.contains("writes(") || sql.ends_with("writing_view")) {
             done.rows = {{""}};
             if (auto sqlstate = insert(sql); !sqlstate.empty()) return sqlstate;
@@ -271,15 +322,33 @@ private:
         return {};
     }
 
-    std::string read(std::string_view sql) const
+    std::string read(std::string_view sql)
     {
         auto rows =
             *server_ == role::standby ? data_->replayed_rows.value_or(data_->rows) : data_->rows;
         rows.insert_range(now_.new_rows);
-        const bool has_state = now_.has_hidden_setting || now_.has_cursor || lock_count_ > 0;
-        return fmt::format("{}{}|{}|{}|{}", text_between(sql, " ", ' '),
-                           has_state && is_of_other_client(sql) ? " with foreign state" : "",
-                           setting("work_mem"), setting("TimeZone"), fmt::join(rows, ","));
+        const bool has_state = now_.has_hidden_setting || now_.has_cursor || lock_count_ > 0 ||
+                               now_.has_temporary_table || has_custom_setting_;
+        auto text = text_between(sql, " ", ' ');
+        if (has_state && is_of_other_client(sql)) text += " with foreign state";
+        if (is_repeatable_read()) text += fmt::format(" after {}", snapshot_use_count_++);
+        for (const auto* const name : setting_names) text += '|' + setting(name);
+        return fmt::format("{}|{}", text, fmt::join(rows, ","));
+    }
+
+    /// Makes each call of set_config(), and returns the value of the last.
+    std::string set_config(std::string_view sql)
+    {
+        std::string value;
+        for (const auto part :
+             sql | std::views::split(std::string_view{"set_config("}) | std::views::drop(1)) {
+            const std::string_view arguments{part};
+            value = text_between(arguments, ", '", '\'');
+            change_state(fmt::format("SET {}{} = '{}'", arguments.contains("true)") ? "LOCAL " : "",
+                                     text_between(arguments, "'", '\''),
+                                     value.empty() ? "default" : value));
+        }
+        return value;
     }
 
     /// Answers pgtorii's own queries. Returns nullopt for one that the model does not know.
@@ -291,6 +360,8 @@ private:
         if (sql == "SHOW ALL")
             return row_list{{"work_mem", setting("work_mem"), ""},
                             {"TimeZone", setting("TimeZone"), ""}};
+        if (sql == "SHOW transaction_isolation" && is_repeatable_read())
+            return one({"repeatable read"});
         if (sql.starts_with("SHOW") && sql.contains("isolation")) return one({"read committed"});
         if (sql == "SHOW server_version") return one({"15.0"});
         if (sql.starts_with("SHOW")) return one({setting(text_between(sql, " ", ' '))});
@@ -320,6 +391,8 @@ private:
         if (sql.starts_with("SELECT FROM pg_prepared_statement()")) return row_list{};
         if (sql.starts_with("WITH s AS")) return one({"t"});  // a script has at most one PREPARE
         if (sql.starts_with("SELECT pg_catalog.concat_ws(', '")) return one({state_report(sql)});
+        if (sql.contains("('app.tenant', true) IS NOT NULL"))
+            return one({has_custom_setting_ ? "t" : "f"});
         if (sql.contains("pg_show_all_settings()")) return one({changed_settings()});
         return std::nullopt;
     }
@@ -339,9 +412,13 @@ private:
     {
         const bool is_found = (lock_count_ > 0 && sql.contains("pg_locks")) ||
                               (now_.has_cursor && sql.contains("pg_cursor"));
-        const std::string found = is_found ? "advisory locks or a cursor" : "";
+        std::string found = is_found ? "advisory locks or a cursor" : "";
+        if (now_.has_temporary_table && sql.contains("pg_my_temp_schema"))
+            found = "temporary tables";
         if (!sql.contains("session_user")) return found + "\n\n";
-        const auto list = sql.contains("pg_show_all_settings") ? changed_settings() : "";
+        auto list = sql.contains("pg_show_all_settings") ? changed_settings() : "";
+        if (sql.contains("'app.tenant'") && setting("app.tenant") != "default")
+            list += (list.empty() ? "app.tenant=" : "\1app.tenant=") + setting("app.tenant");
         std::vector<std::string> names;
         for (const auto& [name, text] : statements) {
             if (text.sql.starts_with("PREPARE " + name + " ")) names.push_back(name);
@@ -352,8 +429,11 @@ private:
 
     void change_state(std::string_view sql)
     {
-        for (const auto* const name : {"TimeZone", "work_mem"}) {
-            if (!lower_case(sql).contains(lower_case(std::string_view{name}))) continue;
+        auto unquoted = lower_case(sql);
+        std::erase(unquoted, '"');
+        has_custom_setting_ |= unquoted.contains("app.tenant");
+        for (const auto* const name : setting_names) {
+            if (!unquoted.contains(lower_case(std::string_view{name}))) continue;
             now_.local_settings.erase(name);
             auto& changed = sql.starts_with("SET LOCAL") ? now_.local_settings : now_.settings;
             changed[name] = !sql.contains('\'') ? "default" : text_between(sql, "'", '\'');
@@ -364,7 +444,9 @@ private:
             now_.has_hidden_setting = false;
         }
         if (sql == "DISCARD ALL" || sql == "DEALLOCATE ALL") statements.clear();
+        if (sql == "DISCARD ALL" || sql == "DISCARD SEQUENCES") currval_.reset();
         if (sql != "DISCARD ALL") return;
+        now_.has_temporary_table = false;
         lock_count_ = 0;
         close_cursor();
     }
@@ -403,10 +485,15 @@ private:
     state now_;
     state committed_;
     std::string saved_time_zone_;
+    std::string modes_;  // the text of BEGIN
+    std::optional<int> currval_;
     std::size_t xid_ = 0;
+    int snapshot_use_count_ = 0;
     int lock_count_ = 0;
     bool is_in_block_ = false;
     bool has_failed_ = false;
+    bool has_recent_currval_ = false;
+    bool has_custom_setting_ = false;  // no reset makes the server forget its name
     bool has_unconfirmed_commit_ = false;
 };
 

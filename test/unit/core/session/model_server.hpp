@@ -40,6 +40,12 @@ public:
         listener_ = {};
         close_connections();
     }
+    /// Likewise, but nobody is told that the connections have ended.
+    void vanish()
+    {
+        for (auto& each : connections_) silent_sockets_.push_back(std::move(each.socket));
+        crash();
+    }
     /// Handles all that has arrived, as a server does whose replies are slow.
     void run_ahead()
     {
@@ -209,6 +215,7 @@ private:
     runtime::descriptor listener_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
     ha::socket_address address_;
     std::list<connection> connections_;
+    std::vector<runtime::descriptor> silent_sockets_;
     std::vector<std::string> statements_;
     std::uint32_t last_pid_ = 0;
     stray_cancel stray_cancel_ = stray_cancel::none;

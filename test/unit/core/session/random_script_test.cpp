@@ -42,10 +42,21 @@ public:
         if (made.has_lag && one_in(2)) made.parameters += "causal_reads_by_table = on\n";
         if (made.has_lag && one_in(2)) made.parameters += "causal_reads_timeout = 100ms\n";
         for (auto& each : topics_) each = static_cast<topic>(below(topic_count));
+        made.has_predecessor = has(topic::sequences) || has(topic::prepared);
         if (one_in(3)) made.rounds = reading_transactions(3);
-        for (int count = 8 + below(12); count > 0; --count) made.rounds.push_back(next_round());
-        made.may_lose_reads = std::ranges::any_of(
-            made.rounds | std::views::join, [](const request& each) { return each.size() > 1; });
+        for (int count = 8 + below(12); count > 0; --count) {
+            // BEGIN takes modes only before the first query of a transaction.
+            if (has(topic::snapshots) && !is_in_block_ && one_in(2)) {
+                made.rounds.append_range(
+                    std::array{round{request{"ROLLBACK"}}, round{request{begin_snapshot}}});
+                is_in_block_ = true;
+            }
+            made.rounds.push_back(next_round());
+        }
+        made.may_lose_reads =
+            has(topic::snapshots) ||
+            std::ranges::any_of(made.rounds | std::views::join,
+                                [](const request& each) { return each.size() > 1; });
         return made;
     }
 
@@ -60,10 +71,16 @@ private:
         pins,
         prepared,
         parameters,
-        functions
+        functions,
+        sequences,
+        tenants,
+        temporary_tables,
+        snapshots,
+        count
     };
-    static constexpr int topic_count = 8;
+    static constexpr int topic_count = std::to_underlying(topic::count);
 
+    bool has(topic what) const { return std::ranges::contains(topics_, what); }
     bool one_in(int count) { return below(count) == 0; }
     std::string any_of(std::initializer_list<std::string> texts)
     {
@@ -113,12 +130,25 @@ private:
             return any_of({"DECLARE c CURSOR WITH HOLD FOR SELECT 1", "CLOSE c",
                            "SELECT pg_advisory_lock(1)", "SELECT pg_advisory_unlock(1)"});
         case topic::prepared:
-            return any_of({"PREPARE p7 AS " + select(7), "EXECUTE p7", "EXECUTE p7"});
+            return any_of({"PREPARE p7 AS " + select(7), "EXECUTE p7", "EXECUTE p7",
+                           any_of({"EXECUTE p7", "DEALLOCATE p7"})});
         case topic::parameters:
             return fmt::format("SELECT {}::int{} FROM t", 1 + below(2), any_of({"4", "8"}));
         case topic::functions:
             return any_of({fmt::format("SELECT writes({})", ++last_row_), "SELECT secretly_sets(1)",
                            "DO $$BEGIN SET work_mem = '3MB'; END$$"});
+        case topic::sequences: return any_of({setval(1 + below(9)), currval, currval});
+        case topic::tenants:
+            return any_of(
+                {fmt::format("{} app.tenant = '{}'", set, any_of({"a", "b"})),
+                 fmt::format("SELECT set_config('app.tenant', '{}', {})", any_of({"a", "b"}),
+                             is_in_block_ && !one_in(4)),
+                 any_of({"RESET app.tenant", "SELECT set_config('work_mem', '4MB', false)"})});
+        case topic::temporary_tables:
+            return any_of({"CREATE TEMP TABLE scratch (i int)", "SELECT 8 FROM scratch",
+                           any_of({"SELECT 8 FROM scratch", "DROP TABLE scratch"})});
+        case topic::snapshots: return select(1 + below(2));
+        case topic::count: break;
         }
         std::unreachable();
     }
@@ -141,7 +171,7 @@ TEST_CASE("A generated session tells its client the truth, whatever fails")
 {
     const auto first = number_from_environment("PGTORII_SEED", 1);
     const auto count = number_from_environment("PGTORII_SCRIPTS", test::rounds(300U));
-    constexpr int framing_count = 6;
+    constexpr int framing_count = std::to_underlying(framing::count);
     constexpr int fault_count = static_cast<int>(fault::count);
     for (auto seed = first; seed < first + count; ++seed) {
         script_generator generator{seed * 2'654'435'761U};

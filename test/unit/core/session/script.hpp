@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <map>
@@ -30,6 +31,8 @@ struct script {
     bool has_lag = false;
     /// A read cannot be retried once the client has a reply to its request.
     bool may_lose_reads = false;
+    /// Another client has used the connections before.
+    bool has_predecessor = false;
 };
 
 inline std::string insert(int value)
@@ -41,6 +44,14 @@ inline std::string select(int value)
 {
     return fmt::format("SELECT {} FROM t", value);
 }
+
+inline std::string setval(int value)
+{
+    return fmt::format("SELECT setval('s', {})", value);
+}
+
+inline const std::string currval = "SELECT currval('s')";
+inline const std::string begin_snapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
 
 /// pgtorii defers BEGIN, and then SET LOCAL, only after some transactions of this kind.
 inline std::vector<round> reading_transactions(int count)
@@ -57,8 +68,10 @@ enum class framing : std::uint8_t {
     unnamed,
     prepared,        ///< Each statement is prepared once, under its text.
     reused_unnamed,  ///< Likewise, but the last INSERT is the unnamed statement.
-    flushed,       ///< Unnamed, with a Flush after each statement, so that requests have segments.
-    without_sync,  ///< The last statement of a request is a Query, and the others are unnamed.
+    flushed,        ///< Unnamed, with a Flush after each statement, so that requests have segments.
+    without_sync,   ///< The last statement of a request is a Query, and the others are unnamed.
+    named_portals,  ///< Unnamed, with a portal for each statement, and a row limit.
+    count,
 };
 
 /// Encodes the requests of one session. In the extended protocol, a constant such as 5::int4
@@ -74,6 +87,8 @@ public:
     protocol::message_buffer prepare(const script& played)
     {
         protocol::message_buffer out;
+        uses_cursors_ =
+            std::ranges::contains(played.rounds | std::views::join | std::views::join, "CLOSE c");
         if (form_ != framing::prepared && form_ != framing::reused_unnamed) return out;
         std::string last_insert;
         for (const auto& each : played.rounds) {
@@ -87,7 +102,7 @@ public:
         return out.sync();
     }
 
-    void encode(const request& statements, protocol::message_buffer& out) const
+    void encode(const request& statements, protocol::message_buffer& out)
     {
         std::string text;
         for (const auto& sql : statements) {
@@ -99,8 +114,11 @@ public:
             std::vector<std::optional<std::string_view>> parameters;
             if (const auto cast = sql.find("::int"); cast != std::string::npos)
                 parameters.emplace_back(std::string_view{sql}.substr(cast - 1, 1));
-            out.bind("", names_.empty() ? "" : names_.at(sql), parameters);
-            out.describe_portal("").execute("");
+            const bool is_named = form_ == framing::named_portals;
+            const auto portal = is_named ? fmt::format("portal{}", ++portal_count_) : "";
+            out.bind(portal, names_.empty() ? "" : names_.at(sql), parameters);
+            out.describe_portal(portal).execute(portal, is_named ? 10 : 0);
+            if (is_named && (portal_count_ % 3 != 0 || uses_cursors_)) out.close_portal(portal);
             if (form_ == framing::flushed) out.flush();
         }
         text.empty() ? out.sync() : out.query(text);
@@ -119,6 +137,9 @@ private:
 
     framing form_;
     std::map<std::string, std::string> names_;  // of the prepared statements, by their texts
+    int portal_count_ = 0;
+    // While a standby has a portal, the error for a missing cursor is 40001, so none stays open.
+    bool uses_cursors_ = false;
 };
 
 }  // namespace pgtorii::core::model

@@ -32,6 +32,8 @@ enum class fault : std::uint8_t {
     lost_during_wait,
     other_client,  ///< A second session runs while the first one's server processes stand still.
     late_other_client,  ///< Likewise, after they have run all that they have received.
+    silent_primary,     ///< Like a late crash, but only the health check notices it.
+    outage,             ///< Both servers crash.
     count,
 };
 
@@ -52,8 +54,10 @@ inline std::set<std::string> errors_of(fault what, const script& played, framing
         // A read is not retried if a Flush has sent it before the end of its request.
         if (!played.may_lose_reads && form != framing::flushed) return {};
         return {"40001", "08006"};
+    case fault::outage: return {"40001", "08006", "08007", "57P01", "57P03"};
     case fault::primary_crash:
     case fault::late_primary_crash:
+    case fault::silent_primary:
     case fault::lost_during_wait:
     case fault::lost_connections: return {"40001", "08006", "08007", "57P01"};
     default: return {};
@@ -64,7 +68,9 @@ inline std::set<std::string> errors_of(fault what, const script& played, framing
 class script_fixture : virtual_clock, worker_fixture {
 public:
     explicit script_fixture(const std::string& parameters)
-        : worker_fixture(config::load_text("pgpool.conf", parameters).values, 2, 4)
+        : worker_fixture(
+              config::load_text("pgpool.conf", "failover_hold_timeout = 2s\n" + parameters).values,
+              2, 4)
     {
         publish_view();
     }
@@ -77,6 +83,8 @@ public:
         auto& client = log_in(form, data_.rows);
         client.prepare(played);
         await_replies(client);
+        uses_session_objects_ |= played.has_predecessor;
+        if (played.has_predecessor) play_other_client();
         pending_fault_ = what;
         steps_to_fault_ = at;
         for (const auto& each : played.rounds) {
@@ -113,6 +121,8 @@ public:
     {
         std::string all;
         for (const auto& each : clients_) all += each.transcript() + "\n\n";
+        for (const auto& each : servers_)
+            all += fmt::format("A server has received {::.70}\n", each.statements());
         return all;
     }
     const server& primary() const { return servers_[0]; }
@@ -155,7 +165,8 @@ private:
     void await_replies(script_client& client)
     {
         run_until([&] { return client.is_answered() || client.may_need_sync(); });
-        if (!client.is_answered()) run_for(std::chrono::seconds{1});
+        // Twice, because slow servers use up one of the waits.
+        for (int i = 0; i < 2 && !client.is_answered(); ++i) run_for(std::chrono::seconds{1});
         if (!client.is_answered() && client.may_need_sync()) client.sync();
         run_until([&] { return client.is_answered(); });
     }
@@ -262,6 +273,11 @@ private:
         switch (what) {
         case fault::late_primary_crash: servers_[0].run_ahead(); [[fallthrough]];
         case fault::primary_crash: servers_[0].crash(); break;
+        case fault::silent_primary:
+            servers_[0].run_ahead();
+            servers_[0].vanish();
+            break;
+        case fault::outage: servers_[0].crash(); [[fallthrough]];
         case fault::standby_crash: servers_[1].crash(); break;
         case fault::lost_client: client.hang_up(); break;
         case fault::slow_servers:
@@ -280,15 +296,24 @@ private:
     }
 
     /// Its first read is new to the query cache, and its second is that of many scripts.
+    /// As a predecessor, and after one, it leaves objects with the names that scripts use.
     void play_other_client()
     {
         for (auto& each : servers_) each.suspend_busy(true);
         auto& client = log_in(framing::simple, clients_.front().judge().committed_rows());
         client.judge().expect(data_.replayed_rows ? script_judge::visibility::any
                                                   : script_judge::visibility::growing);
-        for (const request& each : {request{select(60)}, request{select(1)}, request{"BEGIN"},
-                                    request{"SET work_mem = '6MB'"},
-                                    request{insert(61), select(61)}, request{"ROLLBACK"}}) {
+        std::vector<request> requests{{select(60)},
+                                      {select(1)},
+                                      {"BEGIN"},
+                                      {"SET work_mem = '6MB'"},
+                                      {insert(61), select(61)},
+                                      {"ROLLBACK"}};
+        if (uses_session_objects_)
+            requests.append_range(
+                std::array{request{currval}, request{"PREPARE p7 AS " + select(67)},
+                           request{"EXECUTE p7"}, request{setval(66), "EXECUTE p7"}});
+        for (const auto& each : requests) {
             client.send({each});
             await_replies(client);
         }
@@ -299,6 +324,7 @@ private:
 
     void end_faults()
     {
+        if (injected_ == fault::silent_primary) run_for(2 * tick);
         data_.is_standby_silent = false;
         data_.unconfirmed_rows.clear();
         for (auto& each : servers_) each.block_next_statement(false);
@@ -317,7 +343,7 @@ private:
         const bool is_unchanged =
             next.nodes == cluster_->view->nodes &&
             std::exchange(next.is_synchronous, data_.is_standby_silent) == data_.is_standby_silent;
-        if (is_unchanged && next.primary >= 0) return;
+        if (is_unchanged && (next.primary >= 0 || !servers_[1].is_running())) return;
         if (next.primary < 0) {
             servers_[1].promote();
             next.primary = 1;
@@ -338,6 +364,7 @@ private:
     fault injected_ = fault::none;
     int steps_to_fault_ = 0;
     bool has_canceled_wait_ = false;
+    bool uses_session_objects_ = false;
 };
 
 /// Plays a script with a fault, and then checks that the next session finds nothing of the first.
@@ -351,7 +378,10 @@ inline bool check_script(script_fixture& fixture, const script& played, framing 
     if (at % 2 == 1)
         next.rounds.insert_range(next.rounds.begin(), std::array{round{request{"SELECT 1/0"}},
                                                                  round{request{select(52)}}});
-    if (fixture.violations().empty()) fixture.play(next, framing::simple);
+    if (played.has_predecessor)
+        next.rounds.insert_range(next.rounds.begin(),
+                                 std::array{round{request{currval}}, round{request{"EXECUTE p7"}}});
+    if (fixture.violations().empty() && what != fault::outage) fixture.play(next, framing::simple);
     if (!fixture.violations().empty())
         FAIL_CHECK(fmt::format("{}\n{}", fixture.violations(), fixture.transcript()));
     return was_injected && fixture.violations().empty();

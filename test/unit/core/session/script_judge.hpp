@@ -136,7 +136,9 @@ private:
 
     void take_error(const std::string& sqlstate)
     {
-        rows_.clear();
+        // A statement that has returned its row keeps the effects that no rollback undoes.
+        if (!std::exchange(rows_, {}).empty() && sqlstate == "57014")
+            engine_.run(unanswered_.front().front());
         if (!error_.empty() && !unanswered_.empty()) violate("a request has two errors");
         error_ = sqlstate;
         auto data = data_;
@@ -145,9 +147,18 @@ private:
         if (is_error_expected_) {
             run_to_next_error(engine_);
             engine_.fail();
-        } else if (sqlstate != "3B001" || !was_interrupted_) {  // a loss takes the savepoints
+        } else if (!may_be_lost(sqlstate)) {
             interruptions_.insert(sqlstate);
         }
+    }
+
+    /// Returns true if the error is about a savepoint or a value of currval() that a session need
+    /// not keep.
+    bool may_be_lost(const std::string& sqlstate) const
+    {
+        if (sqlstate == "3B001") return was_interrupted_;
+        return sqlstate == "55000" && !engine_.has_recent_currval() && awaits_replies() &&
+               is_left_of_request("SELECT currval(");
     }
 
     bool is_left_of_request(std::string_view word) const
@@ -175,6 +186,8 @@ private:
         }
         adopt_doubted_rows();
         was_interrupted_ = true;
+        if (status == 'E' && error_ == "40001" && unanswered_.front() == request{"COMMIT"})
+            violate("a COMMIT has not ended its transaction");
         if (status == 'T' && is_left_of_request("COMMIT AND CHAIN")) {
             engine_.run("ROLLBACK AND CHAIN");
             return;

@@ -128,6 +128,33 @@ const std::vector<script> scripts{
     {"two reasons to pin", "",
      one_by_one({hold_cursor, "SELECT pg_advisory_lock(1)", "CLOSE c", insert(1),
                  "SELECT pg_advisory_unlock(1)"})},
+    {"a COMMIT that rolls back", "",
+     one_by_one({"BEGIN", "SET work_mem = '1MB'", "SAVEPOINT s", "SELECT 1/0", "COMMIT", select(1),
+                 insert(1)})},
+    {"a write before a ROLLBACK in a request", "",
+     in_one_request({"BEGIN", insert(1), "ROLLBACK"})},
+    {"a chain of snapshots", caching + on_primary,
+     one_by_one({begin_snapshot, "ROLLBACK AND CHAIN", select(1), "ROLLBACK AND CHAIN", select(1),
+                 select(2), "COMMIT"})},
+    {"statements after a COMMIT",
+     "",
+     {{request{"BEGIN"}}, {request{insert(1)}}, {request{"COMMIT", insert(2)}}}},
+    {.name = "the sequence values of another client",
+     .parameters = on_primary,
+     .rounds = {{request{currval}},
+                {request{"BEGIN"}},
+                {request{"SELECT 1/0"}},
+                {request{"ROLLBACK", currval}}},
+     .has_predecessor = true},
+    {.name = "the sequence values of another client in a pipeline",
+     .parameters = on_primary,
+     .rounds = pipelined({select(1), currval}, {select(1)}),
+     .has_predecessor = true},
+    {.name = "a sequence beside the values of another client",
+     .parameters = on_primary,
+     .rounds = one_by_one(
+         {insert(1), "SELECT writes(2)", currval, "BEGIN", setval(1), currval, "COMMIT"}),
+     .has_predecessor = true},
 };
 
 const script& script_named(std::string_view name)
@@ -159,7 +186,7 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
         if (!check_script(fixture, played, form, what, step)) break;
         // The outcome is unknown only if the standby has not confirmed the commit.
         if (played.parameters == resolving && what != fault::silent_standby &&
-            what != fault::lost_during_wait)
+            what != fault::lost_during_wait && what != fault::outage)
             CHECK_FALSE(fixture.interruptions().contains("08007"));
     }
 }
