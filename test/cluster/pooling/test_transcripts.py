@@ -45,6 +45,11 @@ def without_ids(message: wire.Message) -> tuple[str, object]:
     return message.kind, message.body[4:] if message.kind == "A" else message.body
 
 
+def is_timed(message: wire.Message) -> bool:
+    """The notice of a long wait for a connection depends on the load of the machine."""
+    return message.kind == "N" and message.fields()["C"] == "53300"
+
+
 class RecordingPlayer(Player):
     """Keeps the messages of each step of its last script."""
 
@@ -52,7 +57,7 @@ class RecordingPlayer(Player):
         self.transcript = []
         with contextlib.closing(super().play(script, amendments)) as outcomes:
             for outcome in outcomes:
-                self.transcript.append({client: list(map(without_ids, answer.messages))
+                self.transcript.append({client: [without_ids(each) for each in answer.messages if not is_timed(each)]
                                         for client, answer in outcome.answers.items()})
                 yield outcome
 
