@@ -227,6 +227,16 @@ bool rolls_back_ddl(const session_state& session, std::string_view sqlstate,
            std::ranges::count(classes, sqlstate.substr(0, 2)) > 0;
 }
 
+/// Replaces 25P02 with its cause if an internal message before the request has failed the
+/// transaction, as when a cancel request came early.
+void report_internal_failure(session_state& session, const server_connection& server)
+{
+    const auto* const cause = session.work().internal.last_error();
+    if (cause && server.status == 'E' && session.transaction.status() == 'T' &&
+        session.is_main(server))
+        replace_reply(session.client, session.work(), *cause);
+}
+
 /// An error rolls back a reset that was sent with the request; see queue_reset().
 void note_reset_undone(server_connection& server)
 {
@@ -308,7 +318,11 @@ bool on_error(session_state& session, server_connection& server, std::span<const
         session.client.wants_cancel |= code == "57014";
         return false;
     }
-    if (reply.consumer == consumer::sequence_reset) server.residue.add(residue::foreign_sequences);
+    if (reply.consumer == consumer::sequence_reset) {
+        server.residue.add(residue::foreign_sequences);
+        session.client.wants_cancel |=
+            code == "57014" && server.status == 'I' && !work.internal.is_reading();
+    }
     if (reply.consumer == consumer::internal || reply.consumer == consumer::prelude ||
         reply.consumer == consumer::sequence_reset) {
         work.internal.fail(fields.to_error());
@@ -369,7 +383,10 @@ bool on_error(session_state& session, server_connection& server, std::span<const
         // The transaction has failed, or has no such savepoint.
         const auto lost = code == "25P02" ? session.transaction.take_unreported_loss()
                                           : session.transaction.report_loss();
-        if (lost) report_rollback(session.client, work, *lost);
+        if (lost)
+            report_rollback(session.client, work, *lost);
+        else if (code == "25P02")
+            report_internal_failure(session, server);
     }
     if (bound && !work.held.has_substitute()) {
         restore_client_name(work.held, body, *bound);

@@ -25,12 +25,13 @@
 //     INSERT INTO t VALUES (7)        adds the row 7; from 900 on, the commit then fails
 //     SELECT writes(7)                does the same
 //     SELECT (7) FROM writing_view    calls that function
-//     SELECT secretly_writes(7)       does the same, although the catalog shows a read
+//     SELECT secretly_writes(7)       does the same unless for 0; the catalog shows a read
 //     SELECT 7 FROM t                 returns "7|the settings|the visible rows"
 //     SELECT secretly_sets(7)         also leaves a setting that the catalog does not show
 //     SELECT 1/0                      fails
 //     DO $$ ... '3MB' ... $$          sets work_mem
-//     SELECT setval('s', 7)           makes currval() return 7
+//     SELECT setval('s', 7)           makes currval('s') return 7
+//     SELECT nextval('r')             advances another sequence
 //     SELECT 7 FROM scratch           fails unless that temporary table exists
 //
 // It also has transaction control, SET, set_config() and RESET, PREPARE, one advisory lock and one
@@ -221,8 +222,12 @@ private:
 
     std::string use_sequence(std::string_view sql, row_list& rows)
     {
+        if (!sql.contains("currval(") && is_read_only()) return "25006";
+        if (sql.contains("nextval(")) {
+            rows = {{"1"}};
+            return {};
+        }
         if (sql.contains("setval(")) {
-            if (is_read_only()) return "25006";
             currval_ = number_in(sql);
             has_recent_currval_ = true;
         }
@@ -296,7 +301,7 @@ private:
         if (sql == "SELECT 1/0") return "22012";
         if (auto rows = catalog_rows(sql, parameter, now_.has_temporary_table)) {
             done.rows = *std::move(rows);
-        } else if (sql.contains("val('s'")) {
+        } else if (sql.contains("val('s'") || sql == "SELECT nextval('r')") {
             if (auto sqlstate = use_sequence(sql, done.rows); !sqlstate.empty()) return sqlstate;
         } else if (sql.ends_with(" FROM scratch")) {
             if (!now_.has_temporary_table) return "42P01";
@@ -305,7 +310,8 @@ private:
             done.rows = {{set_config(sql)}};
         } else if (sql.contains("writes(") || sql.ends_with("writing_view")) {
             done.rows = {{""}};
-            if (auto sqlstate = insert(sql); !sqlstate.empty()) return sqlstate;
+            if (auto sqlstate = sql.ends_with("(0)") ? "" : insert(sql); !sqlstate.empty())
+                return sqlstate;
         } else if (sql.contains(" FROM t") || sql.contains("secretly_sets(")) {
             now_.has_hidden_setting |= sql.contains("secretly_sets(");
             done.rows = {{read(sql)}};

@@ -53,10 +53,7 @@ public:
             }
             made.rounds.push_back(next_round());
         }
-        made.may_lose_reads =
-            has(topic::snapshots) ||
-            std::ranges::any_of(made.rounds | std::views::join,
-                                [](const request& each) { return each.size() > 1; });
+        made.may_lose_reads = has(topic::snapshots) || has_batch(made);
         return made;
     }
 

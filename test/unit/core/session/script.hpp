@@ -35,6 +35,13 @@ struct script {
     bool has_predecessor = false;
 };
 
+/// Returns true if a request has several statements.
+inline bool has_batch(const script& played)
+{
+    return std::ranges::any_of(played.rounds | std::views::join,
+                               [](const request& each) { return each.size() > 1; });
+}
+
 inline std::string insert(int value)
 {
     return fmt::format("INSERT INTO t VALUES ({})", value);

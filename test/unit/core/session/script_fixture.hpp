@@ -310,13 +310,15 @@ private:
                                       {insert(61), select(61)},
                                       {"ROLLBACK"}};
         if (uses_session_objects_)
-            requests.append_range(
-                std::array{request{currval}, request{"PREPARE p7 AS " + select(67)},
-                           request{"EXECUTE p7"}, request{setval(66), "EXECUTE p7"}});
+            requests.append_range(std::array{request{currval},
+                                             request{"PREPARE p7 AS " + select(67)},
+                                             request{"EXECUTE p7"}, request{setval(66)}});
         for (const auto& each : requests) {
             client.send({each});
             await_replies(client);
         }
+        // A session that still holds its connection would reset it.
+        if (uses_session_objects_) run_for(2 * tick);
         client.hang_up();
         note_violations(client, {});
         for (auto& each : servers_) each.suspend_busy(false);

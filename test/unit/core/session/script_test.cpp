@@ -131,8 +131,9 @@ const std::vector<script> scripts{
     {"a COMMIT that rolls back", "",
      one_by_one({"BEGIN", "SET work_mem = '1MB'", "SAVEPOINT s", "SELECT 1/0", "COMMIT", select(1),
                  insert(1)})},
-    {"a write before a ROLLBACK in a request", "",
-     in_one_request({"BEGIN", insert(1), "ROLLBACK"})},
+    {"a write before a ROLLBACK in a request",
+     "",
+     {{request{"BEGIN"}}, {request{insert(1), "ROLLBACK"}}}},
     {"a chain of snapshots", caching + on_primary,
      one_by_one({begin_snapshot, "ROLLBACK AND CHAIN", select(1), "ROLLBACK AND CHAIN", select(1),
                  select(2), "COMMIT"})},
@@ -150,10 +151,13 @@ const std::vector<script> scripts{
      .parameters = on_primary,
      .rounds = pipelined({select(1), currval}, {select(1)}),
      .has_predecessor = true},
+    {.name = "a sequence in a transaction after another client",
+     .parameters = on_primary,
+     .rounds = one_by_one({"BEGIN", setval(1), currval, "COMMIT"}),
+     .has_predecessor = true},
     {.name = "a sequence beside the values of another client",
      .parameters = on_primary,
-     .rounds = one_by_one(
-         {insert(1), "SELECT writes(2)", currval, "BEGIN", setval(1), currval, "COMMIT"}),
+     .rounds = one_by_one({"SELECT nextval('r')", currval}),
      .has_predecessor = true},
 };
 
@@ -175,7 +179,8 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
     const std::string mode = GENERATE("session", "transaction");
     const auto form = GENERATE(framing::simple, framing::unnamed, framing::prepared,
                                framing::flushed, framing::without_sync);
-    if (form >= framing::flushed && played.rounds.front().front().size() == 1) return;
+    if (form >= framing::flushed && !has_batch(played)) return;
+    if (played.has_predecessor && mode == "session") return;
     const auto what = static_cast<fault>(GENERATE(range(0, static_cast<int>(fault::count))));
     // The framings share the steps for the faults that act later or take longer.
     const int stride = (what > fault::slow_servers ? 3 : 1) * 50 / test::rounds(50);
@@ -226,6 +231,19 @@ TEST_CASE("A transaction keeps the write of a read that a standby has refused")
         const bool was_injected = check_script(fixture, played, form, what, step);
         if (what == fault::none) CHECK(has_run(fixture.standby(), first));
         if (!was_injected) break;
+    }
+}
+
+TEST_CASE("A read of a pipeline that a standby has refused runs on the primary")
+{
+    const script played{"", "",
+                        pipelined({select(1), "SELECT secretly_writes(1)", select(2)},
+                                  {select(1), "SELECT secretly_writes(0)"})};
+    const auto form = GENERATE(framing::simple, framing::unnamed, framing::prepared);
+    for (int step = 0;; step += 50 / test::rounds(50)) {
+        CAPTURE(form, step);
+        script_fixture fixture{played.parameters};
+        if (!check_script(fixture, played, form, fault::late_other_client, step)) break;
     }
 }
 

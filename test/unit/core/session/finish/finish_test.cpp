@@ -1,6 +1,8 @@
 #include "core/session/finish/finish.hpp"
 
 #include "core/session/client_session.hpp"
+#include "core/session/failure/recovery.hpp"
+#include "core/session/worker/cluster_context.hpp"
 #include "test/unit/core/session/stage_fixture.hpp"
 #include "test/unit/core/stderr_to_file.hpp"
 #include "test/unit/temporary_directory.hpp"
@@ -72,6 +74,43 @@ TEST_CASE("Later reads must see a write that has been committed, or may have bee
         stages.send_from(stages.primary, completion_reply("DELETE 1"));
     (void)stages.run(stages.end_request());
     CHECK(stages.session.causal.ticket() > 0);
+}
+
+TEST_CASE("A write is tracked after the loss of its connection if it may still commit")
+{
+    const bool is_causal = GENERATE(false, true);
+    const bool is_in_transaction = GENERATE(false, true);
+    CAPTURE(is_causal, is_in_transaction);
+    stage_fixture stages{is_causal ? "causal_reads = global" : ""};
+    if (is_in_transaction) stages.begin_transaction();
+    stages.relay(query(a_write));
+    stages.disconnect(stages.primary);
+    (void)stages.run(stages.end_request());
+    CHECK(stages.session.cluster().unfinished().count() ==
+          (is_causal && !is_in_transaction ? 1 : 0));
+}
+
+TEST_CASE_METHOD(stage_fixture,
+                 "A refused request drops the unnamed statement if it would replace it")
+{
+    const auto [refused, is_kept] = GENERATE(table<messages, bool>({
+        {query(a_write), false},
+        {messages{}.parse("", a_write).sync(), false},
+        {messages{}.parse("named", a_write).sync(), true},
+    }));
+    relay(messages{}.parse("", "DELETE FROM u").bind("", "").execute("").sync());
+    send_from(primary, messages{}
+                           .parse_complete()
+                           .bind_complete()
+                           .command_complete("DELETE 1")
+                           .ready_for_query('I'));
+    REQUIRE(run(end_request()) == request_outcome::answered);
+    (void)client.received();
+    route(refused);
+    session.client.wants_cancel = true;
+    CHECK(run(fail_if_canceled(session, request)) == request_outcome::refused);
+    CHECK(client.received() == "E(57014) Z(I)");
+    CHECK((session.record.prepared.find({}) != nullptr) == is_kept);
 }
 
 TEST_CASE_METHOD(stage_fixture, "A session does not outlive the connection that has its state")

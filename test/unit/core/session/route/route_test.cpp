@@ -43,6 +43,18 @@ TEST_CASE_METHOD(stage_fixture, "A read is routed to the primary while the stand
     CHECK(route(query(a_read)).node == primary_node);
 }
 
+TEST_CASE_METHOD(stage_fixture,
+                 "Without a primary, only a standby with the session's writes may serve a read")
+{
+    route(query(a_read));
+    CHECK(fallback_standby(session) == standby_node);
+    auto& board = session.cluster().causal;
+    const auto ticket = session.work().request.needed_ticket = board.request();
+    CHECK(fallback_standby(session) == -1);
+    board.publish(standby_node, {.replayed = ticket, .sampled = ticket, .lsn = 1});
+    CHECK(fallback_standby(session) == standby_node);
+}
+
 TEST_CASE_METHOD(stage_fixture, "A command of pgtorii is routed to no server")
 {
     CHECK(route(query("SHOW POOL_NODES")).choice.target == routing::target::local);
