@@ -36,7 +36,8 @@ bool may_have_unlisted_settings(const custom_settings::known& names,
 /// run at all. Requires that no transaction is open. Always returns true: the session continues.
 runtime::task<bool> confirm_names(session_state& session);
 /// Finds the custom settings that user code may have defined on a server, unseen in the client's
-/// SQL. Returns what is known of the database's code, or null if none has run.
+/// SQL. Returns what is known of the database's code, or null if none has run or the
+/// query fails.
 runtime::task<custom_settings::known_ptr> discover_custom_settings(session_state& session,
                                                                    server_connection& server);
 

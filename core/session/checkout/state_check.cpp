@@ -569,12 +569,17 @@ task<> check_state_for_request(session_state& session, const request_route& rout
 
 task<bool> discover_lasting_state(session_state& session, server_connection& server)
 {
+    const bool has_run_code = server.residue.has(residue::names_by_code) ||
+                              server.residue.has(residue::names_by_triggers);
     const auto known = co_await discover_custom_settings(session, server);
-    if (!known || !known->has_dblink) co_return false;
-    const auto has_connection = co_await run_internal(
-        session, server, routing::queries::dblink_connections, query_purpose::state_check);
-    if (has_connection.value() != "off") server.residue.add(residue::permanent_state);
-    co_return has_connection.value() == "on";
+    if (!has_run_code || (known && !known->has_dblink)) co_return false;
+    if (known) {
+        const auto has_connection = co_await run_internal(
+            session, server, routing::queries::dblink_connections, query_purpose::state_check);
+        if (has_connection.value() == "off") co_return false;
+    }
+    server.residue.add(residue::permanent_state);
+    co_return known != nullptr;
 }
 
 task<bool> check_after_discard(session_state& session)

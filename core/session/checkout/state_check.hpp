@@ -40,8 +40,8 @@ runtime::task<> check_state_for_request(session_state& session, const request_ro
 
 // No reset removes the names of custom settings, or dblink connections.
 
-/// Asks for both if user code has run on `server`. Returns true if it has a dblink connection; it
-/// will then serve no other session.
+/// Asks for both if user code has run on `server`. Returns true if it may have a dblink
+/// connection. Then, or if the answer is unknown, it will serve no other session.
 runtime::task<bool> discover_lasting_state(session_state& session, server_connection& server);
 /// Does that on all connections, once DISCARD ALL has ended the pin for user code. Always returns
 /// true: the session continues.

@@ -450,7 +450,9 @@ bool must_discard_sequences(session_state& session, server_connection& server,
     if (server.status == 'T' && !use.reads_values &&
         sent->first().begin_isolation != routing::isolation::unspecified)
         return false;
-    return server.residue.remove(residue::foreign_sequences);
+    if (!server.residue.remove(residue::foreign_sequences)) return false;
+    session.work().progress.has_sent_discard = true;
+    return true;
 }
 
 bool reads_foreign_sequences(session_state& session, const server_connection& server)

@@ -295,6 +295,7 @@ public:
     bool has_sent_deferred_begin = false;  ///< A deferred BEGIN was sent before the request.
     bool has_sent_reset = false;           ///< So was a reset; see queue_reset().
     bool is_reset_undoable = false;        ///< It is part of the request's transaction.
+    bool has_sent_discard = false;         ///< It includes a DISCARD SEQUENCES, which may fail.
     bool has_earlier_snapshot = false;  ///< An earlier request has taken the snapshot on a standby.
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.

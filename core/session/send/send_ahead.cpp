@@ -240,6 +240,9 @@ bool examine_next(session_state& session, server_connection& server, const reque
     next.effect = classify_request(work.request.facts->first(), next.effects, is_main);
     if (is_main && next.effects.state != 0 && server.residue.has(residue::foreign_sequences))
         return false;
+    if (next.effects.leaves(routing::statement_effects::reads_sequences) &&
+        work.progress.has_sent_discard)
+        return false;
     if (next.effect == request_effect::begin) return !pipeline.is_in_block();
     return !pipeline.would_commit(next.effect) || !resolves_commits(session);
 }

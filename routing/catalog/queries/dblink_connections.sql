@@ -1,5 +1,5 @@
 -- Returns "on" if the server process has a dblink connection. dblink does not list the unnamed one, so that gets an
--- empty command, which raises an error if there is none. This may run in a client's transaction, and must not fail.
+-- empty command, which raises an error if there is none. Only a cancellation can fail a client's transaction.
 DO $$
 DECLARE
     dblink pg_catalog.regnamespace :=

@@ -310,9 +310,9 @@ private:
                                       {insert(61), select(61)},
                                       {"ROLLBACK"}};
         if (uses_session_objects_)
-            requests.append_range(std::array{request{currval},
-                                             request{"PREPARE p7 AS " + select(67)},
-                                             request{"EXECUTE p7"}, request{setval(66)}});
+            requests.append_range(std::array{
+                request{currval}, request{"PREPARE p7 AS " + select(67)}, request{"EXECUTE p7"},
+                request{"SELECT nextval('r')"}, request{setval(66)}});
         for (const auto& each : requests) {
             client.send({each});
             await_replies(client);
