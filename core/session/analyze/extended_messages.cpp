@@ -11,6 +11,7 @@
 #include "routing/sql/set_config.hpp"
 
 #include <algorithm>
+#include <array>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -351,6 +352,14 @@ void on_parameter_description(session_state& session, server_connection& server,
     const auto entry = server.statements.find(statement.link_name());
     if (entry != server.statements.end() && entry->second.id == statement.id)
         entry->second.types = statement.inferred.hash();
+}
+
+bool is_large_object_function(std::uint32_t function)
+{
+    constexpr auto oids = std::to_array<std::uint32_t>(
+        {715, 764, 765, 767, 952, 953, 954, 955, 956, 957, 958, 964, 1004, 3170, 3171, 3172});
+    static_assert(std::ranges::is_sorted(oids));
+    return std::ranges::binary_search(oids, function);
 }
 
 }  // namespace pgtorii::core

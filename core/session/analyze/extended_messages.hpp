@@ -61,4 +61,8 @@ void learn_parameter_types(const client& client, const prepared_statement& state
 void on_parameter_description(session_state& session, server_connection& server,
                               const protocol::step& reply, std::span<const std::byte> description);
 
+/// Returns true for the built-in functions that drivers call for large objects. Their descriptors
+/// are closed at the end of the transaction. Source: PostgreSQL, pg_proc.dat.
+bool is_large_object_function(std::uint32_t function);
+
 }  // namespace pgtorii::core

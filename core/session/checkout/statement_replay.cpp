@@ -255,6 +255,9 @@ bool is_true_before_request(const session_state& session, const server_connectio
         (server.status == 'T' && request.has_message(precedes_snapshot)))
         return false;
     return request.has_message([&](const request_message& item) {
+        if (item.type == 'F')
+            return !is_large_object_function(item.function) &&
+                   test(session.worker().unreadable_facts);
         const bool prepares = item.type == 'P' || item.type == 'B';
         const bool may_run = item.type == 'E' || (prepares && !request.has_end);
         return may_run && item.facts() && test(item.facts());
@@ -368,7 +371,7 @@ void close_dropped_statements(worker_context& worker, const session_record& reco
 void prepare_for_message(session_state& session, server_connection& server,
                          const request_message& item)
 {
-    // A plain read names no other statement, and advances no sequence.
+    // A plain read names no other statement.
     const auto* const facts = item.facts().get();
     const bool needs_checks = facts && !facts->is_plain_read;
     if (needs_checks && !server.ledger.is_skipping()) {
@@ -406,7 +409,11 @@ void prepare_for_message(session_state& session, server_connection& server,
             .run_portal(*item.statement, *arguments)
             .send();
     }
-    if (needs_checks && item.type == 'E' && must_discard_sequences(session, server, item.facts()))
+    // Only the catalog shows whether a view calls currval().
+    const bool may_read_values = facts && facts != session.work().request.plain_read &&
+                                 server.residue.has(residue::foreign_sequences);
+    if ((needs_checks || may_read_values) && item.type == 'E' &&
+        must_discard_sequences(session, server, item.facts()))
         discard_sequences_in_request(session.worker(), server);
 }
 
@@ -461,7 +468,11 @@ bool reads_foreign_sequences(session_state& session, const server_connection& se
         server.node() != session.checkout.main_node())
         return false;
     return is_true_before_request(session, server, [&](const routing::query_facts_ptr& text) {
-        return !cannot_use_sequences(*text) && sequence_use_of(session, text).reads_values;
+        if (cannot_use_sequences(*text)) return false;
+        const auto use = sequence_use_of(session, text);
+        // In a failed transaction there is no later chance for a Query with unknown effects.
+        return use.reads_values ||
+               (use.advances && session.transaction.status() == 'E' && text->is_multi());
     });
 }
 

@@ -84,8 +84,8 @@ void take_snapshot_in_request(worker_context& worker, server_connection& primary
 /// query might read them, or mix its own with them.
 bool must_discard_sequences(session_state& session, server_connection& server,
                             const routing::query_facts_ptr& sent);
-/// Returns true if the current request would read such values. The server must then have confirmed
-/// DISCARD SEQUENCES before the request is sent.
+/// Returns true if the current request would read such values, or might after it has ended a failed
+/// transaction. The server must then have confirmed DISCARD SEQUENCES before the request is sent.
 bool reads_foreign_sequences(session_state& session, const server_connection& server);
 /// Sends DISCARD SEQUENCES before the current request if necessary, and returns true then. Inside
 /// the request, it would make a statement that must run alone fail (25001). A request whose end has

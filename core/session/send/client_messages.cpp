@@ -37,16 +37,6 @@ bool takes_snapshot(const routing::statement_facts& facts)
     return facts.kind != statement_kind::show && facts.kind != statement_kind::empty;
 }
 
-/// Returns true for the built-in functions that drivers call for large objects. Their descriptors
-/// are closed at the end of the transaction. Source: PostgreSQL, pg_proc.dat.
-bool is_large_object_function(std::uint32_t function)
-{
-    constexpr auto oids = std::to_array<std::uint32_t>(
-        {715, 764, 765, 767, 952, 953, 954, 955, 956, 957, 958, 964, 1004, 3170, 3171, 3172});
-    static_assert(std::ranges::is_sorted(oids));
-    return std::ranges::binary_search(oids, function);
-}
-
 std::string_view prefix_of(char type)
 {
     switch (type) {

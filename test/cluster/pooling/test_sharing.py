@@ -274,6 +274,38 @@ def test_a_request_that_ends_a_failed_transaction_reads_no_sequence_values_of_ot
                 assert own.ask(request).error["C"] == "55000", request
 
 
+def test_no_indirect_call_reads_the_sequence_values_of_others(cluster):
+    cluster.run("CREATE VIEW one.last AS SELECT lastval(); CREATE TABLE one.child (i bigint DEFAULT currval('one.s'));"
+                "CREATE FUNCTION one.last_number() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN lastval(); END'")
+    rollback = parse("ROLLBACK") + bind() + execute()
+    flushed = parse("SET work_mem = '5MB'") + bind() + execute() + FLUSH
+    failure = (query("BEGIN"), query("SET work_mem = 'nonsense'"))
+    cases = [(wire.function_call(2559),)]  # lastval()
+    for sql in ("SELECT * FROM last", "INSERT INTO child DEFAULT VALUES", "SELECT last_number()"):
+        run = parse(sql) + bind() + execute() + SYNC
+        cases += [(*failure, query(f"ROLLBACK; {sql}")), (*failure, rollback + run),
+                  (*failure, rollback + query(sql)), (flushed + run,)]
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
+        for requests in cases * 2:  # the second time, the catalog has been read
+            with gate.wire() as own, gate.wire() as other:
+                assert not other.query("SELECT nextval('s')").error
+                answers = [own.ask(each) for each in requests]
+                assert (answers[-1].error or {}).get("C") == "55000", requests
+
+
+def test_a_chain_keeps_the_characteristics_of_a_lost_transaction(cluster):
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as own:
+        own.query("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY; SELECT name FROM place")
+        pid = cluster.primary.one("SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'")
+        cluster.primary.run(f"SELECT pg_terminate_backend({pid})")
+        harness.wait_until(lambda: not cluster.primary.one(f"SELECT count(*) FROM pg_stat_activity WHERE pid = {pid}"),
+                           "the process has ended")
+        assert own.query("SELECT name FROM place").error["C"] == "40001"
+        assert not own.query("ROLLBACK AND CHAIN").error
+        assert own.query("SHOW transaction_isolation").one == "serializable"
+        assert own.query("SHOW transaction_read_only").one == "on"
+
+
 def test_a_chained_transaction_keeps_its_characteristics_beside_names_of_others(cluster):
     asked = "SELECT current_setting('transaction_isolation'), current_setting('own.setting', true) FROM place"
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as teller:
