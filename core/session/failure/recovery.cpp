@@ -186,13 +186,14 @@ void lose_transaction(session_state& session, std::optional<int> unreported)
 void lose_idle_transaction(session_state& session, server_connection& server)
 {
     const int node = server.node();
-    const bool moves = may_move_transaction(session) && !server.ledger.is_skipping() &&
+    const bool has_failed = server.ledger.is_skipping();  // the client has that error
+    const bool moves = may_move_transaction(session) && !has_failed &&
                        !session.record.tracker.request_is_running();
     drop_connection(session, server);
     if (moves)
         displace_transaction(session, node);
     else
-        lose_transaction(session, node);
+        lose_transaction(session, has_failed ? std::nullopt : std::optional{node});
 }
 
 task<bool> ensure_transaction_failed(session_state& session)
@@ -290,6 +291,7 @@ task<bool> handle_connection_loss(session_state& session, server_connection& ser
         // has been rolled back, which must be reported before anything else runs.
         if (is_open || !tracker.request_is_running()) {
             work.progress.stop_sending();
+            if (server.ledger.is_skipping()) session.stream.drop_until_sync();
             drop_marked_results(work);
             if (is_open) {
                 lose_idle_transaction(session, server);

@@ -288,6 +288,34 @@ TEST_CASE_METHOD(command_fixture, "A command is answered after the server's earl
           fmt::format("1 2 C {}T D(a) D(b) D(c) C Z(I)", is_query ? "" : "1 2 "));
 }
 
+TEST_CASE_METHOD(command_fixture,
+                 "A command's error rolls back the earlier statements of its request")
+{
+    auto request = messages{}.parse("", "DELETE FROM t").bind("", "").execute("");
+    CHECK(ask(request.parse("", "SHOW POOL_VERSION").bind("", "").execute("").sync()).empty());
+    CHECK(server.received() == "P B E H");
+    send_from(server, messages{}.parse_complete().bind_complete().command_complete("DELETE 1"));
+    // A Parse that must fail comes before the Sync, which would commit.
+    CHECK(server.received() == "C P C H");
+    send_from(server,
+              messages{}.close_complete().error_response({.sqlstate = "42601", .message = "no"}));
+    CHECK(server.received() == "S");
+    send_from(server, messages{}.ready_for_query('I'));
+    CHECK(client.received() == "1 2 C E(42704) Z(I)");
+}
+
+TEST_CASE_METHOD(command_fixture,
+                 "The rest of a failed request is skipped after its connection is lost")
+{
+    CHECK(ask(messages{}.parse("", "DELETE FROM nowhere").flush()).empty());
+    send_from(server, messages{}.error_response({.sqlstate = "42P01", .message = "no"}));
+    CHECK(client.received() == "E(42P01)");
+    server.hang_up();
+    CHECK(ask({}).empty());
+    CHECK(ask(messages{}.parse("", change).bind("", "").execute("").sync()) == "Z(I)");
+    CHECK(commands.change_count == 0);
+}
+
 TEST_CASE_METHOD(command_fixture, "DEALLOCATE of a command's statement needs no server")
 {
     prepare(show);
