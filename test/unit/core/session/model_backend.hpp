@@ -72,6 +72,7 @@ private:
     struct portal {
         std::string sql;
         std::string parameter;
+        std::size_t row_limit = 0;
     };
 
     static std::string next_string(std::string_view& body)
@@ -160,7 +161,11 @@ private:
         if (type == 'P') return parse(name, body);
         if (names_portal) {
             if (!portals_.contains(name)) return succeeds("34000");
-            if (type == 'E') return run(portal{portals_[name]}, false, false);
+            if (type == 'E') {
+                auto started = portals_[name];
+                started.row_limit = protocol::read_uint32(std::as_bytes(std::span{body}).data());
+                return run(started, false, false);
+            }
             describe(portals_[name].sql);
             return true;
         }
@@ -219,7 +224,10 @@ private:
         if (is_query && engine::returns_rows(what.sql)) describe(what.sql);
         for (const auto& each : done.rows) replies_.data_row(each);
         if (ends_query && !succeeds(engine_.end_request())) return false;
-        replies_.command_complete(done.tag);
+        if (what.row_limit > 0 && done.rows.size() == what.row_limit)
+            replies_.head('s', 4);
+        else
+            replies_.command_complete(done.tag);
         return true;
     }
 

@@ -334,7 +334,8 @@ private:
             *server_ == role::standby ? data_->replayed_rows.value_or(data_->rows) : data_->rows;
         rows.insert_range(now_.new_rows);
         const bool has_state = now_.has_hidden_setting || now_.has_cursor || lock_count_ > 0 ||
-                               now_.has_temporary_table || has_custom_setting_;
+                               now_.has_temporary_table || has_custom_setting_ || has_private_plan_;
+        has_private_plan_ |= setting("TimeZone") != "default";
         auto text = text_between(sql, " ", ' ');
         if (has_state && is_of_other_client(sql)) text += " with foreign state";
         if (is_repeatable_read()) text += fmt::format(" after {}", snapshot_use_count_++);
@@ -451,6 +452,7 @@ private:
         }
         if (sql == "DISCARD ALL" || sql == "DEALLOCATE ALL") statements.clear();
         if (sql == "DISCARD ALL" || sql == "DISCARD SEQUENCES") currval_.reset();
+        if (sql == "DISCARD ALL" || sql == "DISCARD PLANS") has_private_plan_ = false;
         if (sql != "DISCARD ALL") return;
         now_.has_temporary_table = false;
         lock_count_ = 0;
@@ -500,6 +502,7 @@ private:
     bool has_failed_ = false;
     bool has_recent_currval_ = false;
     bool has_custom_setting_ = false;  // no reset makes the server forget its name
+    bool has_private_plan_ = false;    // with a constant that depends on TimeZone
     bool has_unconfirmed_commit_ = false;
 };
 

@@ -78,6 +78,7 @@ enum class framing : std::uint8_t {
     flushed,        ///< Unnamed, with a Flush after each statement, so that requests have segments.
     without_sync,   ///< The last statement of a request is a Query, and the others are unnamed.
     named_portals,  ///< Unnamed, with a portal for each statement, and a row limit.
+    one_row,        ///< Unnamed, and each third request has a row limit of one.
     count,
 };
 
@@ -109,8 +110,10 @@ public:
         return out.sync();
     }
 
-    void encode(const request& statements, protocol::message_buffer& out)
+    /// Returns true if the request suspends its portals after their first row.
+    bool encode(const request& statements, protocol::message_buffer& out)
     {
+        const bool suspends = form_ == framing::one_row && ++request_count_ % 3 == 0;
         std::string text;
         for (const auto& sql : statements) {
             if (form_ == framing::simple || (omits_sync() && &sql == &statements.back())) {
@@ -124,11 +127,12 @@ public:
             const bool is_named = form_ == framing::named_portals;
             const auto portal = is_named ? fmt::format("portal{}", ++portal_count_) : "";
             out.bind(portal, names_.empty() ? "" : names_.at(sql), parameters);
-            out.describe_portal(portal).execute(portal, is_named ? 10 : 0);
+            out.describe_portal(portal).execute(portal, is_named ? 10 : suspends ? 1 : 0);
             if (is_named && (portal_count_ % 3 != 0 || uses_cursors_)) out.close_portal(portal);
             if (form_ == framing::flushed) out.flush();
         }
         text.empty() ? out.sync() : out.query(text);
+        return suspends;
     }
 
 private:
@@ -144,6 +148,7 @@ private:
 
     framing form_;
     std::map<std::string, std::string> names_;  // of the prepared statements, by their texts
+    int request_count_ = 0;
     int portal_count_ = 0;
     // While a standby has a portal, the error for a missing cursor is 40001, so none stays open.
     bool uses_cursors_ = false;

@@ -35,8 +35,8 @@ public:
     {
         protocol::message_buffer out;
         for (const auto& each : requests) {
-            encoder_.encode(each, out);
-            judge_.sent(each, encoder_.ends_with_query());
+            const bool suspends = encoder_.encode(each, out);
+            judge_.sent(each, encoder_.ends_with_query(), suspends);
             note(fmt::format("\n{}", each));
         }
         socket_.send(out);

@@ -38,9 +38,10 @@ public:
 
     void expect(visibility rows) { visibility_ = rows; }
     void note_fault() { has_fault_ = true; }
-    void sent(const request& statements, bool ends_with_query)
+    void sent(const request& statements, bool ends_with_query, bool suspends)
     {
         unanswered_.push_back(statements);
+        suspends_.push_back(suspends);
         ends_with_query_ = ends_with_query;
     }
     bool awaits_replies() const { return !unanswered_.empty(); }
@@ -57,7 +58,7 @@ public:
         if (type == 'S') time_zone_ = detail;
         has_warning_ |= type == 'N';
         if (type == 'E') take_error(detail);
-        if (type != 'D' && type != 'C' && type != 'Z') return;
+        if (type != 'D' && type != 'C' && type != 's' && type != 'Z') return;
         if (unanswered_.empty())
             violate("a reply to no request");
         else if (type == 'Z')
@@ -101,7 +102,8 @@ private:
         auto& rest = unanswered_.front();
         const auto rows = std::exchange(rows_, {});
         if (visibility_ == visibility::growing && !rows.empty()) adopt_rows_of(rows[0][0]);
-        const auto expected = engine_.run(rest.front());
+        auto expected = engine_.run(rest.front());
+        if (suspends_.front() && !expected.rows.empty()) expected.tag.clear();
         if (!expected.sqlstate.empty() || tag != expected.tag ||
             compared(rows) != compared(expected.rows))
             violate(fmt::format("{} returned {} {} instead of {} {}{}", rest.front(), tag, rows,
@@ -219,6 +221,7 @@ private:
         error_.clear();
         has_warning_ = false;
         unanswered_.pop_front();
+        suspends_.pop_front();
     }
 
     /// Finds the rows that the unanswered requests commit if nothing interrupts them: all of them,
@@ -251,6 +254,7 @@ private:
     engine engine_{data_, role_};
     visibility visibility_ = visibility::exact;
     std::deque<request> unanswered_;  // without the statements that have been completed
+    std::deque<bool> suspends_;       // for each of them: PortalSuspended follows a row
     row_list rows_;                   // of the first statement there
     std::string error_;               // of the first request there
     std::string time_zone_ = engine_.setting("TimeZone");  // as last reported

@@ -98,7 +98,9 @@ const std::vector<script> scripts{
     {"several statements in a request", "", in_one_request({select(1), insert(1), select(2)})},
     {"a new read before a write in a request",
      "",
-     {{request{select(1)}}, {request{read_two_tables, insert(1)}}}},
+     {{request{select(1)}}, {request{read_two_tables, insert(1)}}},
+     false,
+     true},
     {"a transaction in a request", balancing,
      in_one_request({"BEGIN", select(1), insert(1), "COMMIT"})},
     {"cached reads", caching + on_primary,
@@ -128,6 +130,13 @@ const std::vector<script> scripts{
     {"two reasons to pin", "",
      one_by_one({hold_cursor, "SELECT pg_advisory_lock(1)", "CLOSE c", insert(1),
                  "SELECT pg_advisory_unlock(1)"})},
+    {"a statement that was prepared under another time zone", "",
+     one_by_one(
+         {"PREPARE p7 AS " + select(7), "SET TimeZone = 'Asia/Tokyo'", "EXECUTE p7", select(1)})},
+    {"a read under a local time zone", on_primary,
+     one_by_one({"BEGIN", "SET LOCAL TimeZone = 'Asia/Tokyo'", select(1), "COMMIT", ""})},
+    {"a transaction behind a write in a pipeline", on_primary,
+     pipelined({insert(2), "BEGIN", insert(3), "COMMIT"}, {insert(1)})},
     {"a COMMIT that rolls back", "",
      one_by_one({"BEGIN", "SET work_mem = '1MB'", "SAVEPOINT s", "SELECT 1/0", "COMMIT", select(1),
                  insert(1)})},
@@ -249,6 +258,14 @@ TEST_CASE("A read of a pipeline that a standby has refused runs on the primary")
         script_fixture fixture{played.parameters};
         if (!check_script(fixture, played, form, fault::late_other_client, step)) break;
     }
+}
+
+TEST_CASE("The query cache does not answer an Execute with a row limit")
+{
+    const auto& played = script_named("cached reads");
+    script_fixture fixture{played.parameters};
+    check_script(fixture, played, framing::one_row, fault::none, 0);
+    CHECK(std::ranges::count(fixture.primary().statements(), select(1)) < 6);
 }
 
 TEST_CASE("The scripts take the paths that they are named for")
