@@ -1,6 +1,6 @@
 #include "core/session/checkout/check_out.hpp"
 
-#include "core/session/checkout/state_check.hpp"
+#include "core/session/checkout/lasting_state.hpp"
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/session_state.hpp"

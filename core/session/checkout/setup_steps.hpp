@@ -2,7 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
-#include "core/session/checkout/state_check.hpp"
+#include "core/session/checkout/lasting_state.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/parts/session_state.hpp"
 

@@ -7,6 +7,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/lasting_state.hpp"
 #include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/session_state.hpp"
 #include "core/session/replies/internal_query.hpp"
@@ -565,29 +566,6 @@ task<> check_state_for_request(session_state& session, const request_route& rout
         co_await check_primary(session, *checkout.main_connection());
     show_read_pin(session);
     confirm_recorded_state(session);
-}
-
-task<bool> discover_lasting_state(session_state& session, server_connection& server)
-{
-    const bool has_run_code = server.residue.has(residue::names_by_code) ||
-                              server.residue.has(residue::names_by_triggers);
-    const auto known = co_await discover_custom_settings(session, server);
-    if (!has_run_code || (known && !known->has_dblink)) co_return false;
-    if (known) {
-        const auto has_connection = co_await run_internal(
-            session, server, routing::queries::dblink_connections, query_purpose::state_check);
-        if (has_connection.value() == "off") co_return false;
-    }
-    server.residue.add(residue::permanent_state);
-    co_return known != nullptr;
-}
-
-task<bool> check_after_discard(session_state& session)
-{
-    session.effects.confirm_code();
-    for (std::size_t i = 0; i < session.checkout.connections.size(); ++i)
-        (void)co_await discover_lasting_state(session, *session.checkout.connections[i]);
-    co_return true;
 }
 
 runtime::task<> rule_out_implicit_state(session_state& session, server_connection& server)

@@ -38,15 +38,6 @@ runtime::task<> check_standby_state(session_state& session);
 /// unrecorded state, only the primary can answer reads.
 runtime::task<> check_state_for_request(session_state& session, const request_route& route);
 
-// No reset removes the names of custom settings, or dblink connections.
-
-/// Asks for both if user code has run on `server`. Returns true if it may have a dblink
-/// connection. Then, or if the answer is unknown, it will serve no other session.
-runtime::task<bool> discover_lasting_state(session_state& session, server_connection& server);
-/// Does that on all connections, once DISCARD ALL has ended the pin for user code. Always returns
-/// true: the session continues.
-runtime::task<bool> check_after_discard(session_state& session);
-
 // Session pooling with one server, or without load balancing, looks nothing up in the catalog. It
 // then cannot know that a trigger or a view has left session state. The catalog is asked only when
 // a session has outlived its connection.

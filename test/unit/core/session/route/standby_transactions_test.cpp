@@ -40,7 +40,7 @@ public:
         other.add(altered(), table);
     }
     /// Routes a request as if its wait for the catalog had timed out.
-    const request_route& route(const messages& sent)
+    const request_route& route_at_once(const messages& sent)
     {
         const auto analyzed = analyze(sent);
         begin_routing(session);
@@ -61,7 +61,7 @@ public:
     void join_standby(std::string_view begin = "BEGIN")
     {
         serve(begin, completion_reply("BEGIN", 'T'));
-        REQUIRE(route(query(read_of_t)).node == standby_node);
+        REQUIRE(route_at_once(query(read_of_t)).node == standby_node);
         auto joining = start(core::check_out(session, request, chosen));
         REQUIRE_THAT(standby.received(), Catch::StartsWith("Q(BEGIN"));
         send_from(standby, completion_reply("BEGIN", 'T'));
@@ -71,7 +71,7 @@ public:
     /// Returns the error that keeps a request from the primary, or an empty string.
     std::string conflict_on_primary(const messages& sent)
     {
-        route(sent);
+        route_at_once(sent);
         const auto error = conflict_of(session, request, *session.checkout.main_connection());
         return error ? error->sqlstate + " " + error->message : "";
     }
@@ -103,7 +103,7 @@ TEST_CASE_METHOD(standby_fixture, "DDL on the primary marks its tables until its
 {
     begin_transaction();
     const auto before = altered().version();
-    route(query("TRUNCATE t"));
+    route_at_once(query("TRUNCATE t"));
     complete_on(primary, run(core::check_out(session, request, chosen)),
                 completion_reply("TRUNCATE TABLE", 'T'));
     CHECK(altered().has_open_change());
@@ -120,7 +120,7 @@ TEST_CASE_METHOD(standby_fixture, "A transaction reads a table on the primary du
     begin_transaction();
     altered_tables::change running;
     running.add(altered(), name);
-    CHECK(route(query(read_of_t)).node == node);
+    CHECK(route_at_once(query(read_of_t)).node == node);
 }
 
 TEST_CASE_METHOD(standby_fixture,
@@ -209,7 +209,7 @@ TEST_CASE_METHOD(standby_fixture,
 {
     join_standby(begin_snapshot);
     const bool is_lost = GENERATE(false, true);
-    route(query("SELECT a FROM t FOR UPDATE"));
+    route_at_once(query("SELECT a FROM t FOR UPDATE"));
     if (is_lost) drop_connection(session, *joined_connection(session.checkout));
     REQUIRE(refuse_conflict(session, request, *session.checkout.main_connection()));
     const auto error = session.client.take_refusal();
