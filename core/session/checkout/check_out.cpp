@@ -369,7 +369,7 @@ task<bool> repeat_transaction(session_state& session, server_connection& server)
     if (!co_await replay_session_state(session, server)) co_return false;
     if (session.transaction.status() != 'E') co_return co_await replay_transaction(session, server);
     co_return co_await begin_failed_transaction(
-        session, server, "this transaction has failed on another connection");
+        session, server, "this transaction has failed on another connection", false);
 }
 
 /// Replaces a connection on which other sessions have defined custom settings. If the session has

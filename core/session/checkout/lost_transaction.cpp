@@ -149,7 +149,7 @@ task<bool> replace_lost_transaction(session_state& session, request_framing& fra
     bool is_replaced = false;
     if (server && !client.is_over())
         is_replaced = co_await begin_failed_transaction(
-            session, *server, "the server that had this transaction was lost");
+            session, *server, "the server that had this transaction was lost", true);
     if (client.is_over()) co_return false;
     if (is_replaced) {
         session.record.tracker.replaced_transaction();

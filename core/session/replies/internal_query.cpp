@@ -161,11 +161,11 @@ task<bool> replay_transaction(session_state& session, server_connection& server)
 }
 
 task<bool> begin_failed_transaction(session_state& session, server_connection& server,
-                                    std::string_view reason)
+                                    std::string_view reason, bool keeps_modes)
 {
     auto sql = session.record.tracker.modes().begin_statement(false);
-    // An error outside a savepoint resets the modes, which AND CHAIN must pass on.
-    if (sql != "BEGIN") sql += R"(; SAVEPOINT "pgtorii: modes")";
+    // An error outside a savepoint resets the modes.
+    if (keeps_modes && sql != "BEGIN") sql += R"(; SAVEPOINT "pgtorii: modes")";
     if (!co_await run_internal(session, server, sql)) co_return false;
     co_return co_await provoke_error(session, server, reason);
 }

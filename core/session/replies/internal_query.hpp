@@ -47,9 +47,10 @@ bool may_begin_on(const cluster_context& cluster, const server_connection& serve
 runtime::task<bool> replay_transaction(session_state& session, server_connection& server);
 
 /// Begins a transaction with the modes of the session's, and fails it with an error that gives
-/// `reason` in the server's log. Returns false if the server has no failed transaction then.
+/// `reason` in the server's log. With `keeps_modes`, AND CHAIN will pass the modes on. Returns
+/// false if the server has no failed transaction then.
 runtime::task<bool> begin_failed_transaction(session_state& session, server_connection& server,
-                                             std::string_view reason);
+                                             std::string_view reason, bool keeps_modes);
 /// Fails the open transaction with such an error, which has no other effect.
 runtime::task<bool> provoke_error(session_state& session, server_connection& server,
                                   std::string_view reason);

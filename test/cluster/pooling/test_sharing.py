@@ -275,13 +275,13 @@ def test_a_request_that_ends_a_failed_transaction_reads_no_sequence_values_of_ot
 
 
 def test_no_indirect_call_reads_the_sequence_values_of_others(cluster):
-    cluster.run("CREATE VIEW one.last AS SELECT lastval(); CREATE TABLE one.child (i bigint DEFAULT currval('one.s'));"
+    cluster.run("CREATE VIEW one.last AS SELECT lastval(); CREATE TABLE one.cur (i bigint DEFAULT currval('one.s'));"
                 "CREATE FUNCTION one.last_number() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN lastval(); END'")
     rollback = parse("ROLLBACK") + bind() + execute()
     flushed = parse("SET work_mem = '5MB'") + bind() + execute() + FLUSH
     failure = (query("BEGIN"), query("SET work_mem = 'nonsense'"))
     cases = [(wire.function_call(2559),)]  # lastval()
-    for sql in ("SELECT * FROM last", "INSERT INTO child DEFAULT VALUES", "SELECT last_number()"):
+    for sql in ("SELECT * FROM last", "INSERT INTO cur DEFAULT VALUES", "SELECT last_number()"):
         run = parse(sql) + bind() + execute() + SYNC
         cases += [(*failure, query(f"ROLLBACK; {sql}")), (*failure, rollback + run),
                   (*failure, rollback + query(sql)), (flushed + run,)]
