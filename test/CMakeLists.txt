@@ -52,9 +52,17 @@ function(pgtorii_unit_test folder)
     # Optimizing the tests takes longer than running them, except for the simulations in those two.
     target_compile_options(unit_${folder} PRIVATE -O0)
   endif()
-  add_test(NAME ${PGTORII_VARIANT}_unit_${folder} COMMAND unit_${folder})
-  set_tests_properties(${PGTORII_VARIANT}_unit_${folder} PROPERTIES LABELS unit COST 100
-    TIMEOUT $<IF:$<BOOL:${CMAKE_CROSSCOMPILING}>,3600,1800>
+  set(names ${PGTORII_VARIANT}_unit_${folder})
+  if(folder STREQUAL core)
+    # The written scripts take most of the time, so they run beside the other tests.
+    add_test(NAME ${names} COMMAND unit_core ${fail_without_tests} "~A scripted session*")
+    add_test(NAME ${PGTORII_VARIANT}_unit_scripts COMMAND unit_core ${fail_without_tests} "A scripted session*")
+    list(APPEND names ${PGTORII_VARIANT}_unit_scripts)
+  else()
+    add_test(NAME ${names} COMMAND unit_${folder})
+  endif()
+  set_tests_properties(${names} PROPERTIES LABELS unit COST 100
+    TIMEOUT 3600
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endfunction()
 
