@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <chrono>
 #include <iterator>
+#include <ranges>
 #include <utility>
 
 namespace pgtorii::core {
@@ -211,6 +212,7 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
     sequence_use use{
         .advances = found.leaves(statement_effects::sequence_values | statement_effects::anything),
         .reads_values = found.leaves(statement_effects::reads_sequences)};
+    use.is_unknown = found.leaves(statement_effects::anything);
     use.is_likely = found.leaves(statement_effects::sequence_values);
     bool is_read = true;
     for (const auto& statement : sent->statements) {
@@ -239,10 +241,47 @@ bool cannot_use_sequences(const routing::query_facts& text)
                                       text.first().kind == routing::statement_kind::set);
 }
 
-/// Returns true if `test` holds for a text that the current request may run, and DISCARD SEQUENCES
-/// can precede the request. Otherwise that command goes directly before its Execute.
-bool is_true_before_request(const session_state& session, const server_connection& server,
-                            const auto& test)
+/// DISCARD takes a snapshot, after which SET TRANSACTION may only repeat the isolation level.
+/// Returns false for a text that does more before its first query.
+bool tolerates_earlier_snapshot(const routing::query_facts& text)
+{
+    const auto& first = text.first();
+    if (first.begin_isolation == routing::isolation::unspecified) return true;
+    return first.kind != statement_kind::set && !first.begin_deferrable &&
+           !first.begin_not_deferrable && !first.begin_read_write &&
+           std::ranges::none_of(text.statements | std::views::drop(1), must_precede_snapshot);
+}
+
+/// Returns the command that sets in advance the isolation level with which a Query begins in a
+/// transaction block, or an empty string.
+std::string_view isolation_before(const routing::query_facts& text, const server_connection& server)
+{
+    const auto& first = text.first();
+    if (server.status != 'T' || first.changes_default_isolation) return {};
+    switch (first.begin_isolation) {
+    case routing::isolation::read_committed:
+        return first.begin_uncommitted ? "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED"
+                                       : "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
+    case routing::isolation::repeatable_read:
+        return "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";
+    case routing::isolation::serializable: return "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE";
+    case routing::isolation::unspecified: break;
+    }
+    return {};
+}
+
+/// Adds DISCARD SEQUENCES. `query` is the Query that follows it, or null.
+internal_messages& add_discard(internal_messages& out, const server_connection& server,
+                               const routing::query_facts* query)
+{
+    if (const auto sql = query ? isolation_before(*query, server) : ""; !sql.empty()) out.run(sql);
+    return out.run("DISCARD SEQUENCES");
+}
+
+/// Returns true if DISCARD SEQUENCES can precede the current request, and `test` holds for a text
+/// that the request may run. Otherwise that command goes directly before its Execute.
+bool can_discard_before(const session_state& session, const server_connection& server,
+                        const auto& test)
 {
     const auto& request = session.work().request;
     if (request.items.empty()) return request.facts && test(request.facts);
@@ -414,7 +453,7 @@ void prepare_for_message(session_state& session, server_connection& server,
                                  server.residue.has(residue::foreign_sequences);
     if ((needs_checks || may_read_values) && item.type == 'E' &&
         must_discard_sequences(session, server, item.facts()))
-        discard_sequences_in_request(session.worker(), server);
+        discard_sequences_in_request(session.worker(), server, *facts);
 }
 
 bool needs_earlier_snapshot(const session_record& record, const transaction& transaction,
@@ -453,9 +492,7 @@ bool must_discard_sequences(session_state& session, server_connection& server,
                           (request.items.empty() || !request.is_pipeline) &&
                           !session.pinning.is_pinned();
     if (!checkout.sequences.note_use(server, use, is_alone)) return false;
-    // DISCARD takes a snapshot, and would make `SET TRANSACTION ...; INSERT ...` fail.
-    if (server.status == 'T' && !use.reads_values &&
-        sent->first().begin_isolation != routing::isolation::unspecified)
+    if (server.status == 'T' && !use.reads_values && !tolerates_earlier_snapshot(*sent))
         return false;
     if (!server.residue.remove(residue::foreign_sequences)) return false;
     session.work().progress.has_sent_discard = true;
@@ -467,11 +504,12 @@ bool reads_foreign_sequences(session_state& session, const server_connection& se
     if (!server.residue.has(residue::foreign_sequences) || !session.checkout.shares_connections() ||
         server.node() != session.checkout.main_node())
         return false;
-    return is_true_before_request(session, server, [&](const routing::query_facts_ptr& text) {
+    return can_discard_before(session, server, [&](const routing::query_facts_ptr& text) {
         if (cannot_use_sequences(*text)) return false;
         const auto use = sequence_use_of(session, text);
-        // In a failed transaction there is no later chance for a Query with unknown effects.
-        return use.reads_values ||
+        // Outside a transaction block, the request would run even if DISCARD were canceled. In a
+        // failed one, there is no later chance for a Query with unknown effects.
+        return use.reads_values || (use.is_unknown && server.status == 'I') ||
                (use.advances && session.transaction.status() == 'E' && text->is_multi());
     });
 }
@@ -483,17 +521,25 @@ bool discard_sequences_before_request(session_state& session, server_connection&
     const auto must_discard = [&](const routing::query_facts_ptr& text) {
         return must_discard_sequences(session, server, text);
     };
-    if (!is_true_before_request(session, server, must_discard)) return false;
-    internal_messages{session.worker(), server, consumer::sequence_reset}
-        .run("DISCARD SEQUENCES")
-        .sync()
-        .send();
+    if (!can_discard_before(session, server, must_discard)) return false;
+    internal_messages out{session.worker(), server, consumer::sequence_reset};
+    add_discard(out, server, request.items.empty() ? request.facts.get() : nullptr).sync().send();
     return true;
 }
 
-void discard_sequences_in_request(worker_context& worker, server_connection& server)
+void discard_sequences_before_query(worker_context& worker, server_connection& server,
+                                    const routing::query_facts& text)
 {
-    internal_messages{worker, server, consumer::replay}.run("DISCARD SEQUENCES").send();
+    if (const auto sql = isolation_before(text, server); !sql.empty())
+        internal_messages{worker, server, consumer::sequence_reset}.query(sql).send();
+    internal_messages{worker, server, consumer::sequence_reset}.query("DISCARD SEQUENCES").send();
+}
+
+void discard_sequences_in_request(worker_context& worker, server_connection& server,
+                                  const routing::query_facts& text)
+{
+    internal_messages out{worker, server, consumer::replay};
+    add_discard(out, server, &text).send();
     server.note_sequences_discarded();
 }
 

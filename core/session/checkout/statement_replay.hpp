@@ -84,14 +84,18 @@ void take_snapshot_in_request(worker_context& worker, server_connection& primary
 /// query might read them, or mix its own with them.
 bool must_discard_sequences(session_state& session, server_connection& server,
                             const routing::query_facts_ptr& sent);
-/// Returns true if the current request would read such values, or might after it has ended a failed
-/// transaction. The server must then have confirmed DISCARD SEQUENCES before the request is sent.
+/// Returns true if the current request would read such values, or might if DISCARD SEQUENCES
+/// failed. The server must then have confirmed DISCARD SEQUENCES before the request is sent.
 bool reads_foreign_sequences(session_state& session, const server_connection& server);
 /// Sends DISCARD SEQUENCES before the current request if necessary, and returns true then. Inside
 /// the request, it would make a statement that must run alone fail (25001). A request whose end has
 /// not arrived may still execute what it prepares.
 bool discard_sequences_before_request(session_state& session, server_connection& server);
-/// Sends DISCARD SEQUENCES in the middle of a request.
-void discard_sequences_in_request(worker_context& worker, server_connection& server);
+/// Sends DISCARD SEQUENCES as a Query, before that of the client.
+void discard_sequences_before_query(worker_context& worker, server_connection& server,
+                                    const routing::query_facts& text);
+/// Sends DISCARD SEQUENCES in the middle of a request, before `text` runs.
+void discard_sequences_in_request(worker_context& worker, server_connection& server,
+                                  const routing::query_facts& text);
 
 }  // namespace pgtorii::core

@@ -67,6 +67,7 @@ private:
 struct sequence_use {
     bool advances = false;
     bool reads_values = false;  ///< The query may call currval() or lastval().
+    bool is_unknown = false;    ///< It runs unknown code, which might call them too.
     /// A SELECT whose functions are known to advance sequences, and not to read their values.
     bool is_clean_call = false;
     bool is_unlikely = false;  ///< A read that merely cannot be proven not to call nextval().

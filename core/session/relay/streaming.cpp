@@ -37,7 +37,7 @@ void prepare_embedded_query(session_state& session, server_connection& server)
         needs_earlier_snapshot(session.record, session.transaction, *work.request.facts))
         take_snapshot_in_request(session.worker(), server);
     if (must_discard_sequences(session, server, work.request.facts))
-        discard_sequences_in_request(session.worker(), server);
+        discard_sequences_in_request(session.worker(), server, *work.request.facts);
     work.needed_statements.clear();
     for (const auto& each : work.request.facts->statements)
         require_named_statements(session.client, session.record, work, each);

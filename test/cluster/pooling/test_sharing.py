@@ -14,6 +14,7 @@ import wire
 from application_forms import round_trip, shown
 from framings import Framing, framed
 from gate import NEVER, Gate, is_pinned
+from relay import Relay
 from sharing_requests import Requests
 from wire import FLUSH, SYNC, bind, close_statement, execute, parse, query
 
@@ -285,12 +286,34 @@ def test_no_indirect_call_reads_the_sequence_values_of_others(cluster):
         run = parse(sql) + bind() + execute() + SYNC
         cases += [(*failure, query(f"ROLLBACK; {sql}")), (*failure, rollback + run),
                   (*failure, rollback + query(sql)), (flushed + run,)]
+    for level in ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED"):
+        for sql in ("SELECT lastval()", "DO $$BEGIN EXECUTE 'SELECT last' || 'val()'; END$$"):
+            cases.append((query("BEGIN READ WRITE"), query(f"SET TRANSACTION ISOLATION LEVEL {level}; {sql}")))
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
         for requests in cases * 2:  # the second time, the catalog has been read
             with gate.wire() as own, gate.wire() as other:
                 assert not other.query("SELECT nextval('s')").error
                 answers = [own.ask(each) for each in requests]
                 assert (answers[-1].error or {}).get("C") == "55000", requests
+
+
+class FailingDiscard(Relay):
+    """Makes DISCARD SEQUENCES fail, as a cancel request or a timeout can."""
+
+    def altered(self, data: bytes) -> bytes:
+        return data.replace(b"DISCARD SEQUENCES", b"DISCARD ---------")
+
+
+def test_unknown_code_does_not_run_unless_the_sequence_values_of_others_are_discarded(cluster):
+    sql = "DO $$BEGIN EXECUTE 'SELECT last' || 'val()'; END$$"
+    with FailingDiscard(target=cluster.primary.port) as relay, \
+            Gate(cluster, **ONE_LINK, weights=(1, 0), backend_port0=relay.port) as gate:
+        for request in (wire.function_call(2559), query(sql), parse(sql) + bind() + execute() + SYNC):
+            with gate.wire() as own, gate.wire() as other:
+                other.query("BEGIN; SELECT nextval('s'); COMMIT")
+                assert own.ask(request).error, request
+            with gate.wire() as client:
+                client.query("DISCARD ALL")
 
 
 def test_a_chain_keeps_the_characteristics_of_a_lost_transaction(cluster):
