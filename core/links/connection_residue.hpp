@@ -19,9 +19,11 @@ enum class residue : std::uint8_t {
     broken,         ///< An exchange has failed, or the recorded state is wrong.
     lost,           ///< Nothing more can be sent or received.
     unfinished_login,
-    closing,           ///< The server expects no further message, not even Terminate.
-    late_cancel,       ///< The server has a cancel request, and may act on it at any time.
-    permanent_state,   ///< State that outlives DISCARD ALL, such as dblink connections.
+    closing,          ///< The server expects no further message, not even Terminate.
+    late_cancel,      ///< The server has a cancel request, and may act on it at any time.
+    permanent_state,  ///< The session is known to have state that outlives DISCARD ALL.
+    /// User code may have left a dblink connection open. Only the last client may use it again.
+    dblink_connection,
     read_transaction,  ///< A standby has joined the session's transaction.
     unknown_state,     ///< Untracked state is possible, until a session state check.
     /// State that may have arisen since the last state check. It pins the session.
@@ -63,6 +65,7 @@ inline constexpr auto residue_rules = std::to_array<residue_rule>({
     {residue::closing,           disposal::keep,  residue_end::close},
     {residue::late_cancel,       disposal::close, residue_end::close},
     {residue::permanent_state,   disposal::close, residue_end::close},
+    {residue::dblink_connection, disposal::share, residue_end::close},
     {residue::read_transaction,  disposal::keep,  residue_end::discard_all},
     {residue::unknown_state,     disposal::close, residue_end::discard_all},
     {residue::pinning_state,     disposal::share, residue_end::discard_all},
@@ -146,7 +149,7 @@ public:
     /// Records a checkout by another client than the last, without a reset.
     void change_client()
     {
-        always_assert(after_transaction() == disposal::share);
+        always_assert(after_transaction() == disposal::share && !has(residue::dblink_connection));
         bits_ |= bit(residue::foreign_sequences);  // a call of nextval() may have gone unnoticed
         constexpr auto changing =
             bits_where([](const residue_rule& rule) { return rule.for_next_client.has_value(); });

@@ -183,6 +183,11 @@ public:
     }
     /// Nothing of any session is on it: it is as after its login.
     bool is_fresh() const { return last_holder == session_key{} && has_defaults(); }
+    /// Returns false if it has state that no reset removes, and that belongs to another session.
+    bool may_serve(session_key session) const
+    {
+        return !residue.has(residue::dblink_connection) || last_holder == session;
+    }
     /// DISCARD PLANS has run on it.
     void note_plans_discarded();
     /// DISCARD ALL has run on it: it is fresh.

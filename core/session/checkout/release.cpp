@@ -136,8 +136,9 @@ task<bool> reset(session_state& session, server_connection& server)
         }
         break;
     }
-    if (is_clean) (void)co_await discover_lasting_state(session, server);
-    co_return is_clean&& server.residue.can_be_reset();
+    if (!is_clean) co_return false;
+    co_await discover_lasting_state(session, server);
+    co_return server.residue.can_be_reset();
 }
 
 }  // namespace

@@ -325,18 +325,6 @@ task<check_result> check_pin_causes(session_state& session, server_connection& s
     co_return found.empty() ? check_result::nothing : check_result::state;
 }
 
-/// Pins the session, as a call in its own SQL does, if user code has left a dblink connection open.
-/// Returns true then.
-task<bool> pin_for_lasting_state(session_state& session, server_connection& server)
-{
-    if (!co_await discover_lasting_state(session, server)) co_return false;
-    constexpr auto reason = "dblink_connect()";
-    session.pinning.unpin();
-    session.pinning.note_state(reason, server.node());
-    pin(session, reason);
-    co_return true;
-}
-
 /// If no connection has unknown state, the recorded settings determine name resolution again.
 void confirm_recorded_state(session_state& session)
 {
@@ -355,7 +343,7 @@ task<> check_standby(session_state& session, server_connection& server)
         found = co_await check_all_state(session, server);
     }
     if (found < check_result::state) {
-        (void)co_await pin_for_lasting_state(session, server);
+        co_await discover_lasting_state(session, server);
         co_return session.pinning.request_check();
     }
     if (!routing::is_unlikely(server.residue.uncertainty()) && !session.client.is_over())
@@ -381,12 +369,11 @@ task<> apply_primary_result(session_state& session, server_connection& server, c
         co_return tracker.confirm_pin(session.effects.may_have_temporary() ? cause::temporary_tables
                                                                            : cause::code);
     }
-    const bool has_lasting_state = co_await pin_for_lasting_state(session, server);
+    co_await discover_lasting_state(session, server);
     if (is_shared) co_return;
     tracker.unpin();
     // The end of a transaction that has written may still add state, or bring some back.
-    if (found == check_result::nothing && !has_lasting_state &&
-        !tracker.traits().transaction_written) {
+    if (found == check_result::nothing && !tracker.traits().transaction_written) {
         pinning.forget_state();
         pinning.forget_requests();
     }
@@ -532,9 +519,8 @@ task<> check_session_state(session_state& session)
     }
     confirm_recorded_state(session);
     if (worst > check_result::channels) co_return;
-    for (std::size_t i = 0; i < checkout.connections.size(); ++i) {
-        if (co_await pin_for_lasting_state(session, *checkout.connections[i])) co_return;
-    }
+    for (std::size_t i = 0; i < checkout.connections.size(); ++i)
+        co_await discover_lasting_state(session, *checkout.connections[i]);
     if (with_channels) {
         session.pinning.note_state("LISTEN", with_channels->node());
         if (!co_await session.channels.share(*with_channels)) co_return;

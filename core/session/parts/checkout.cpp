@@ -150,7 +150,8 @@ task<opening> checkout::obtain(int node, bool must_be_unused, bool ignores_custo
     // Session pooling needs a clean connection, and this one was last used in another pool mode.
     if (idle_connection && !shares_connections() && !idle_connection->is_fresh())
         idle_connection.reset();
-    if (idle_connection && !cluster_->view->is_current(node, idle_connection->node_generation))
+    if (idle_connection && (!cluster_->view->is_current(node, idle_connection->node_generation) ||
+                            !idle_connection->may_serve(client_.identity())))
         idle_connection.reset();
     if (idle_connection) {
         auto& server = add_connection(std::move(idle_connection));

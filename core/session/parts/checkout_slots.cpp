@@ -116,6 +116,14 @@ void checkout::adopt_connection(std::unique_ptr<server_connection> server)
     // The session already has a connection to this node if its standby has been promoted.
     if (connection_to(server->node())) [[unlikely]]
         return cluster_->links.put(std::move(server), cluster_->loop.now());
+    if (!server->may_serve(client_.identity())) [[unlikely]] {
+        // Close the connection, and keep its pool slot for the one that replaces it.
+        if (const auto slot = std::exchange(server->slot, {})) {
+            return_standby_slot();
+            note_slot(slot.account->server());
+        }
+        return;
+    }
     server->transport.watch_for(client_.events, event_server_in, event_server_out);
     note_checked_out(add_connection(std::move(server)));
 }

@@ -2,7 +2,7 @@
 
 import itertools
 
-from gate import Gate, is_pinned
+from gate import Gate
 
 STANDBYS = 1
 ONE_CONNECTION = {"num_init_children": 1, "max_pool": 1, "weights": (1, 0)}
@@ -58,8 +58,16 @@ def test_no_client_gets_it_while_its_session_goes_on(cluster):
                 own.query(call)
                 own.query("SELECT 1")
                 assert not has_connection(other), call
-                assert is_pinned(own, other, PID), call
-                assert has_connection(own), call
+
+
+def test_unknown_code_that_leaves_one_open_does_not_keep_others_waiting(cluster):
+    with Gate(cluster, pool_mode="transaction", **ONE_CONNECTION) as gate:
+        for _ in range(2):
+            with gate.wire() as own, gate.wire() as other:
+                assert not own.query(CALLS[2]).error
+                pid = own.query(PID).one
+                assert other.query(PID).one != pid
+                assert not has_connection(other)
 
 
 def test_discard_all_does_not_pass_it_on(cluster):

@@ -43,12 +43,13 @@ bool follows_rules(const connection_residue& carried)
 
     auto reset = carried;
     reset.note_discard_all();
-    const bool is_reusable = !is_private && !is_dangerous;
+    const bool is_shareable = !is_private && !is_dangerous;
+    const bool is_reusable = is_shareable && !carried.has(dblink_connection);
     if (carried.after_transaction() != expected || carried.can_be_reset() != is_reusable ||
-        (reset.after_transaction() == disposal::share) != is_reusable ||
+        (reset.after_transaction() == disposal::share) != is_shareable ||
         reset.has(names_by_code) != carried.has(names_by_code))
         return false;
-    if (expected != disposal::share) return true;
+    if (expected != disposal::share || carried.has(dblink_connection)) return true;
 
     auto next = carried;
     next.change_client();
