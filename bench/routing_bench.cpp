@@ -5,7 +5,7 @@
 #include "routing/rules/rules.hpp"
 #include "routing/rules/session_tracker.hpp"
 #include "routing/sql/fact_cache.hpp"
-#include "routing/sql/literal_key.hpp"
+#include "routing/sql/statement_key.hpp"
 
 #include <fmt/core.h>
 #include <pg_query.h>
@@ -168,9 +168,10 @@ void measure_parser()
 void measure_cache()
 {
     title("Texts that were seen before, as they are or with other literals");
-    std::string key;
-    measure("key without literals, simple SELECT", 500'000,
-            [&](int) { return static_cast<std::size_t>(make_literal_key(account, key)); });
+    statement_key key{SIZE_MAX};
+    measure("key without literals, simple SELECT", 500'000, [&](int) {
+        return static_cast<std::size_t>(key.make(account, omission::comments_and_data));
+    });
     routing_session session;
     measure("cache, repeated text with a parameter", 500'000,
             [&](int) { return session.facts(prepared); });

@@ -177,6 +177,9 @@ void add_routes(metrics_page& page, const core::operations& proxy)
         const auto why = static_cast<routing::reason>(i);
         page.add({{"reason", routing::name_of(why)}}, proxy.cluster()->figures().reason_count(why));
     }
+    page.begin("pgtorii_parsed_statements_total", "counter",
+               "Statements that had to be parsed, because their analysis was not cached.");
+    page.add({}, proxy.cluster()->figures().parsed_statement_count());
     page.begin("pgtorii_interrupted_commits_total", "counter",
                "Commits whose answer was lost while resolve_commits was on, by outcome.");
     using enum core::commit_outcome;

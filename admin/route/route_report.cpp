@@ -2,7 +2,7 @@
 
 #include "config/text/text.hpp"
 #include "core/base/counted.hpp"
-#include "routing/sql/literal_key.hpp"
+#include "routing/sql/statement_key.hpp"
 
 #include <fmt/format.h>
 
@@ -49,9 +49,10 @@ std::string verdict_json(const verdict& what)
 /// What is one text in the list of differences: its literals don't count.
 std::string text_key(const judged_statement& each)
 {
-    std::string key;
-    if (!routing::make_literal_key(each.sql, key))
-        key = each.sql.substr(0, report::sample_bytes_max);
+    routing::statement_key general{SIZE_MAX};
+    const auto key = general.make(each.sql, routing::omission::comments_and_data)
+                         ? general.text()
+                         : std::string_view{each.sql}.substr(0, report::sample_bytes_max);
     return fmt::format("{}\n{}\n{}", verdict_text(each.here), verdict_text(*each.there), key);
 }
 

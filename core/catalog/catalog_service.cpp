@@ -123,9 +123,10 @@ const routing::catalog_namespace_ptr& catalog_service::space_of(const asker& who
 }
 
 const routing::catalog_facts* catalog_service::resolve(const asker& who,
-                                                       const routing::query_facts_ptr& text,
+                                                       const routing::query_facts_ptr& query,
                                                        routing::revision floor)
 {
+    const auto& text = query->same_names ? query->same_names : query;
     if (routing::has_no_catalog_names(*text)) return &no_names_;
     const auto& space = space_of(who);
     if (const auto* const known = memo_.find(space.get(), text.get(), floor)) return known;

@@ -118,6 +118,13 @@ std::uint64_t session_stats::reason_count(routing::reason why) const
     return all;
 }
 
+std::uint64_t session_stats::parsed_statement_count() const
+{
+    std::uint64_t all = 0;
+    for (const auto& each : workers_) all += each->parsed_statements.get();
+    return all;
+}
+
 server_time session_stats::total_server_time() const
 {
     server_time sum;

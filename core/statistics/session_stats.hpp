@@ -54,6 +54,7 @@ struct alignas(64) worker_stats {
     std::array<relaxed_counter, static_cast<std::size_t>(routing::reason::local_command) + 1>
         reasons;
     server_time_counters statement_time;
+    relaxed_counter parsed_statements;  ///< Those that routing::fact_cache did not have.
     std::array<relaxed_counter, 3> interrupted_commits;  ///< By commit_outcome.
     std::array<relaxed_counter, 4> rejected_clients;     ///< By client_limit.
     std::array<relaxed_counter, cancel_result_names.size()> cancel_requests;
@@ -158,6 +159,7 @@ public:
     std::uint64_t busy_count(int node) const;
     /// Returns the number of requests that were routed for this reason.
     std::uint64_t reason_count(routing::reason why) const;
+    std::uint64_t parsed_statement_count() const;
     /// Returns the server time since startup.
     server_time total_server_time() const;
     /// Returns the server time since the last call of restart_server_time(), or else since startup.

@@ -1,7 +1,6 @@
 #include "routing/sql/analyze.hpp"
 
 #include "core/base/ascii.hpp"
-#include "routing/sql/condense.hpp"
 #include "routing/sql/custom_settings.hpp"
 #include "routing/sql/fingerprint.hpp"
 #include "routing/sql/lexer.hpp"
@@ -19,7 +18,6 @@
 #include <algorithm>
 #include <array>
 #include <string>
-#include <unordered_map>
 
 namespace pgtorii::routing {
 
@@ -234,26 +232,6 @@ void unwrap(const query_facts& wrapped, query_facts& facts)
     }
 }
 
-/// Returns true if no constant in a statement has a bearing on its facts.
-bool ignores_constants(const statement_facts& facts)
-{
-    const bool is_ordinary =
-        facts.kind == statement_kind::select || facts.kind == statement_kind::insert ||
-        facts.kind == statement_kind::update || facts.kind == statement_kind::delete_ ||
-        facts.kind == statement_kind::merge || begins_or_ends(facts);
-    return is_ordinary && !facts.has_into && facts.set_config_calls.empty() &&
-           std::ranges::none_of(facts.functions, [](std::string_view each) {
-               return each.ends_with("current_setting");
-           });
-}
-
-/// Returns true if a statement has the same facts alone as in a batch.
-bool stands_alone(const statement_facts& facts)
-{
-    const bool may_wrap_insert = facts.creates_temp && facts.created.empty();
-    return !facts.inner && facts.destination != destination::local && !may_wrap_insert;
-}
-
 void summarize(query_facts& facts)
 {
     facts.names_statements = std::ranges::any_of(facts.statements, may_name_statements);
@@ -278,53 +256,8 @@ query_facts analyzer::analyze(std::string_view sql)
     return facts;
 }
 
-/// Parses each distinct statement once. Returns nullopt if the whole text has to be parsed.
-std::optional<query_facts> analyzer::analyze_condensed(std::string_view sql)
-{
-    constexpr std::size_t statement_count_max = 5000;
-    constexpr std::size_t batch_bytes_max = 32UL * 1024;  // that are parsed
-    if (sql.contains('\0')) return std::nullopt;
-    const auto parts = condense(sql, 2UL * limits_.bytes_max);
-    if (parts.empty() || parts.size() > statement_count_max) return std::nullopt;
-    const bool is_batch = parts.size() > 1;
-    if (!is_batch && parts.front().text.size() > sql.size() / 2) return std::nullopt;
-    query_facts facts;
-    note_start(sql, facts);
-    facts.is_parsed = true;
-    facts.statements.reserve(parts.size());
-    std::unordered_map<std::string_view, statement_facts> known;
-    std::size_t parsed_bytes = 0;
-    const auto facts_of = [&](std::string_view text) -> const statement_facts* {
-        if (const auto place = known.find(text); place != known.end()) return &place->second;
-        parsed_bytes += text.size();
-        if (is_batch && parsed_bytes > batch_bytes_max) return nullptr;
-        auto parsed = analyze_statements(text);
-        if (parsed.is_multi() || !parsed.is_parsed) return nullptr;
-        if (!is_batch) facts.depends_on_literals = parsed.depends_on_literals;
-        if (ignores_constants(parsed.first()))
-            parsed.statements.front().fingerprint = fingerprint(text);
-        return &known.emplace(text, std::move(parsed.statements.front())).first->second;
-    };
-    for (const auto& part : parts) {
-        const auto* found = facts_of(part.text);
-        if (is_batch && (!found || !ignores_constants(*found))) {
-            found = facts_of(sql.substr(part.offset, part.length == 0 ? sql.size() : part.length));
-            if (!found || !stands_alone(*found)) return std::nullopt;
-        } else if (!found || !ignores_constants(*found)) {
-            return std::nullopt;
-        }
-        auto& made = facts.statements.emplace_back(*found);
-        made.text_offset = is_batch ? part.offset : 0;
-        made.text_length = is_batch ? part.length : 0;
-    }
-    return facts;
-}
-
 query_facts analyzer::analyze_text(std::string_view sql)
 {
-    if (sql.size() >= limits_.condense_bytes_min) {
-        if (auto facts = analyze_condensed(sql)) return *std::move(facts);
-    }
     if (const auto explained = explained_text(sql)) {
         query_facts facts;
         note_start(sql, facts);
@@ -426,6 +359,17 @@ std::uint64_t analyzer::fingerprint(std::string_view sql, std::size_t query_byte
 query_facts_ptr analyze(std::string_view sql, const analyze_limits& limits)
 {
     return std::make_shared<const query_facts>(analyzer(limits).analyze(sql));
+}
+
+query_facts batch_of(std::string_view sql, std::span<const statement_facts* const> statements)
+{
+    query_facts facts;
+    note_start(sql, facts);
+    facts.is_parsed = true;
+    facts.statements.reserve(statements.size());
+    for (const auto* const each : statements) facts.statements.push_back(*each);
+    summarize(facts);
+    return facts;
 }
 
 query_facts unreadable(std::string_view sql)

@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <optional>
+#include <span>
 #include <string_view>
 
 namespace pgtorii::routing {
@@ -34,7 +35,6 @@ public:
 
 private:
     query_facts analyze_text(std::string_view sql);
-    std::optional<query_facts> analyze_condensed(std::string_view sql);
     query_facts analyze_statements(std::string_view sql);
     std::optional<std::string_view> readable_part(std::string_view sql, const text_outline& shape);
 
@@ -45,6 +45,9 @@ private:
 
 /// One text, without buffers that are kept.
 query_facts_ptr analyze(std::string_view sql, const analyze_limits& limits);
+
+/// Joins the facts of the statements of `sql`, each of which was parsed by itself.
+query_facts batch_of(std::string_view sql, std::span<const statement_facts* const> statements);
 
 /// Facts of a text whose tokens can't be told (a backslash under standard_conforming_strings = off,
 /// an encoding that is not ASCII-safe): unparsed, with unknown session effects.

@@ -1,11 +1,12 @@
 #include "routing/sql/fact_cache.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/sql/custom_settings.hpp"
 #include "routing/sql/dollar_tags.hpp"
 #include "routing/sql/lexer.hpp"
-#include "routing/sql/literal_key.hpp"
 
 #include <algorithm>
+#include <unordered_map>
 #include <utility>
 
 namespace pgtorii::routing {
@@ -30,8 +31,63 @@ query_facts_ptr as_long(query_facts facts)
     return std::make_shared<const query_facts>(std::move(facts));
 }
 
-/// Longer keys and texts are not kept outside the table.
-constexpr std::size_t shape_bytes_max = 2048;
+/// Returns true if a string of the text may have a SET or a set_config() for a custom setting.
+bool may_pass_setting(std::string_view sql)
+{
+    lexer tokens{sql};
+    for (auto each = tokens.next(); each.kind != token_kind::end; each = tokens.next()) {
+        if (each.kind != token_kind::string || !lower_case(each.text).contains("set")) continue;
+        const bool needs_decoding = each.text.contains('\\') || each.text.contains("''");
+        if (needs_decoding || sets_custom_setting(each.text)) return true;
+    }
+    return false;
+}
+
+/// Returns true if the facts of the key without data are also those of `sql`.
+bool ignores_data(const query_facts& facts, std::string_view sql)
+{
+    // A procedure may execute its argument.
+    return !facts.depends_on_literals &&
+           (facts.first().kind != statement_kind::call || !may_pass_setting(sql));
+}
+
+/// Returns true if the fingerprint should be taken from the key, because the text would be slow or
+/// too long to parse.
+bool is_mostly_data(std::string_view sql, std::string_view key)
+{
+    constexpr std::size_t short_bytes_max = 2048;
+    return sql.size() > short_bytes_max && key.size() <= sql.size() / 2;
+}
+
+/// Returns true if a statement has the same facts alone as in a batch.
+bool stands_alone(const statement_facts& facts)
+{
+    const bool may_wrap_insert = facts.creates_temp && facts.created.empty();
+    return !facts.inner && !may_wrap_insert;
+}
+
+/// Returns the last token of a command that begins like SAVEPOINT, RELEASE or ROLLBACK TO, if it is
+/// certainly a name, and needs neither decoding nor truncation. No keyword has a digit.
+std::string_view savepoint_name_in(std::string_view sql)
+{
+    constexpr std::size_t name_bytes_max = 63;
+    lexer tokens{sql};
+    auto last = tokens.next();
+    if (!equals_ignoring_case(last.text, "savepoint") &&
+        !equals_ignoring_case(last.text, "release") && !equals_ignoring_case(last.text, "rollback"))
+        return {};
+    for (auto next = tokens.next(); next.kind != token_kind::end; next = tokens.next()) {
+        if (next.text != ";") last = next;
+    }
+    const auto name = last.text;
+    const bool is_name = last.kind == token_kind::quoted_word
+                             ? name.size() > 2 && std::ranges::count(name, '"') == 2
+                             : last.kind == token_kind::word && std::ranges::any_of(name, is_digit);
+    return is_name && name.size() <= name_bytes_max && is_plain_ascii(name) &&
+                   is_blank(*(name.data() - 1))
+               ? name
+               : std::string_view{};
+}
 
 }  // namespace
 
@@ -40,11 +96,10 @@ fact_cache::fact_cache(const cache_limits& limits, const analyze_limits& bounds,
       bounds_(bounds),
       seed_(seed),
       analyzer_(bounds),
-      known_(limits.bytes_max)
+      known_(limits.bytes_max),
+      without_data_(2UL * bounds.bytes_max),
+      with_data_(bounds.bytes_max)
 {
-    // A text that is too long to be parsed must not get the facts of a shorter one.
-    limits_.text_bytes_max =
-        std::min<std::size_t>({limits.text_bytes_max, bounds.bytes_max, bounds.scan_bytes_max});
 }
 
 void fact_cache::set_query_patterns(std::shared_ptr<const config::pattern_list> patterns)
@@ -55,7 +110,6 @@ void fact_cache::set_query_patterns(std::shared_ptr<const config::pattern_list> 
     constexpr std::size_t match_places = 1024;
     matches_.assign(patterns_ ? match_places : 0, {});
     known_.clear();
-    for (auto& each : shapes_) each = {};
 }
 
 bool fact_cache::matches_pattern(std::string_view sql)
@@ -65,7 +119,8 @@ bool fact_cache::matches_pattern(std::string_view sql)
     unquoted_.assign(sql);
     unquoted_.erase(std::remove(unquoted_.begin(), unquoted_.end(), '"'), unquoted_.end());
     const bool matches = patterns_->matches(unquoted_);
-    if (sql.size() <= shape_bytes_max) {
+    constexpr std::size_t kept_bytes_max = 2048;
+    if (sql.size() <= kept_bytes_max) {
         recent.text.assign(sql);
         recent.matches = matches;
     }
@@ -76,6 +131,7 @@ void fact_cache::borrow(const std::shared_ptr<const analyzed_text>& text)
 {
     std::erase_if(borrowed_, [](const auto& each) { return each.expired(); });
     borrowed_.emplace_back(text);
+    if (parses_) parses_->add();
 }
 
 query_facts_ptr fact_cache::find_borrowed(std::string_view sql) const
@@ -87,102 +143,181 @@ query_facts_ptr fact_cache::find_borrowed(std::string_view sql) const
     return nullptr;
 }
 
-query_facts fact_cache::borrowed_or_analyzed(std::string_view sql)
+fact_cache::table_key fact_cache::entry_for(entry_kind kind, std::string_view text,
+                                            bool matches) const
 {
-    const auto borrowed = find_borrowed(sql);
-    return borrowed ? *borrowed : analyzer_.analyze(sql);
+    // The table compares hashes too, so entries of different kinds are never confused.
+    const auto tag = static_cast<unsigned>(kind) << 1U | (matches ? 1U : 0U);
+    return {text, hash_of(text, seed_) << 3U | tag, matches};
 }
 
-query_facts_ptr fact_cache::analyze(std::string_view sql, bool matches)
+query_facts_ptr fact_cache::find_entry(const table_key& key)
 {
-    ++counts_.misses;
-    auto facts = borrowed_or_analyzed(sql);
-    if (patterns_) {
-        facts.matches_query_pattern = matches;
-        auto& first = facts.statements.front();
-        if (first.kind == statement_kind::explain_route) {
-            auto explained = *first.inner;
-            explained.matches_query_pattern = matches_pattern(first.value);
-            first.inner = std::make_shared<const query_facts>(std::move(explained));
-        }
-    }
-    return std::make_shared<const query_facts>(std::move(facts));
+    const auto* const found = known_.find(key.text, key.hash);
+    return found ? *found : nullptr;
 }
 
-fact_cache::table_key fact_cache::key_of(key_kind kind, std::string_view text, bool matches) const
+query_facts_ptr fact_cache::keep(const table_key& key, query_facts facts)
 {
-    // The table compares hashes too, so a text that reads like a key is never taken for one.
-    return {text,
-            hash_of(text, seed_) << 3U | static_cast<unsigned>(kind) << 1U | (matches ? 1U : 0U)};
+    facts.matches_query_pattern = key.matches;
+    auto kept = std::make_shared<const query_facts>(std::move(facts));
+    if (key.text.size() <= limits_.key_bytes_max) known_.insert(key.text, key.hash, kept);
+    return kept;
 }
 
-/// Returns true if all texts with the key in `literal_key_` have these facts.
-bool fact_cache::holds_for_literal_key(std::string_view sql, const query_facts& facts) const
+/// Batches that never come again must not push the statements out of the cache.
+bool fact_cache::has_recurred(const table_key& key)
 {
-    // The analysis of SELECT INTO and of CALL looks into strings.
-    const auto& first = facts.first();
-    if (facts.depends_on_literals || first.has_into || first.keeps_custom_setting) return false;
-    if (!literal_key_.contains(mark_list)) return true;
-    // No other list may take the text over a bound of the parser.
-    return outline(sql, bounds_).height < bounds_.height_max / 2 &&
-           outline(literal_key_, bounds_).tokens + list_tokens_max <
-               std::min(bounds_.tokens_max, bounds_.scan_tokens_max);
+    auto& recent = recent_hashes_[(key.hash >> 32U) % recent_hashes_.size()];
+    return std::exchange(recent, key.hash) == key.hash;
 }
 
-query_facts_ptr fact_cache::find_in_table(std::string_view sql, bool matches, known_shape& recent)
+query_facts fact_cache::parse(std::string_view sql)
 {
-    const auto hit = [&](const table_key& key, const query_facts_ptr& facts, bool has_shape) {
-        ++counts_.key_hits;
-        if (has_shape && key.text.size() <= shape_bytes_max) {
-            recent.shape.assign(key.text);
-            recent.facts = facts;
-        }
-        return facts;
-    };
-    table_key general;  // no text: there is none to insert
-    if (make_literal_key(sql, literal_key_, limits_.key_bytes_max)) {
-        general = key_of(key_kind::without_literals, literal_key_, matches);
-        if (const auto* found = known_.find(general.text, general.hash)) {
-            // A procedure may execute its argument.
-            const bool is_call = (*found)->first().kind == statement_kind::call;
-            if (!is_call || !sets_custom_setting(sql)) return hit(general, *found, !is_call);
-            general = {};
-        }
-    }
-    const auto exact = key_of(key_kind::exact, sql, matches);
-    if (const auto* found = known_.find(exact.text, exact.hash)) {
-        ++counts_.exact_hits;
-        if (sql.size() <= shape_bytes_max) {
-            recent.shape.assign_exact(sql);
-            recent.facts = *found;
-        }
-        return *found;
-    }
-    table_key single;
-    table_key multi;
-    const bool has_comment = make_comment_key(sql, lengths_key_);
-    if (has_comment) {
-        comment_key_ = lengths_key_;
-        shorten_comments(comment_key_);
-        single = key_of(key_kind::without_comments, comment_key_, matches);
-        if (const auto* found = known_.find(single.text, single.hash))
-            return hit(single, *found, true);
-        multi = key_of(key_kind::comment_lengths, lengths_key_, matches);
-        if (const auto* found = known_.find(multi.text, multi.hash))
-            return hit(multi, *found, false);
-    }
+    if (parses_) parses_->add();
+    return analyzer_.analyze(sql);
+}
 
-    auto facts = analyze(sql, matches);
-    const auto insert = [&](const table_key& key) { known_.insert(key.text, key.hash, facts); };
-    if (!general.text.empty() && holds_for_literal_key(sql, *facts)) {
-        insert(general);
-        return facts;
+query_facts_ptr fact_cache::find_exact(std::string_view sql, bool matches)
+{
+    const auto entry = entry_for(entry_kind::exact, sql, matches);
+    if (auto known = find_entry(entry)) return known;
+    auto facts = parse(sql);
+    if (auto& first = facts.statements.front();
+        patterns_ && first.kind == statement_kind::explain_route) {
+        auto explained = *first.inner;
+        explained.matches_query_pattern = matches_pattern(first.value);
+        first.inner = std::make_shared<const query_facts>(std::move(explained));
     }
-    insert(exact);  // a comment that never changes then costs no scan
-    // The facts of pgtorii's own commands quote the text.
-    if (has_comment && facts->first().destination != destination::local)
-        insert(facts->is_multi() ? multi : single);
+    return keep(entry, std::move(facts));
+}
+
+/// Applications make up a new name for each savepoint, so one entry serves all names.
+query_facts_ptr fact_cache::find_savepoint_command(std::string_view key, bool matches)
+{
+    constexpr std::string_view any_name = "\"s\"";
+    const auto name = savepoint_name_in(key);
+    if (name.empty() || name == any_name) return nullptr;
+    std::string general{key};
+    general.replace(static_cast<std::size_t>(name.data() - key.data()), name.size(), any_name);
+    const auto known = find_statement(general, matches);
+    if (!known || !is_savepoint_command(known->first())) return nullptr;
+    if (auto& shared = known->first().fingerprint; shared == 0) shared = fingerprint(general, 0);
+    auto facts = std::make_shared<query_facts>(*known);
+    facts->statements.front().name =
+        name.starts_with('"') ? std::string{name.substr(1, name.size() - 2)} : lower_case(name);
     return facts;
+}
+
+query_facts_ptr fact_cache::find_statement(std::string_view key, bool matches)
+{
+    const auto entry = entry_for(entry_kind::key, key, matches);
+    auto facts = find_entry(entry);
+    if (!facts) facts = find_savepoint_command(key, matches);
+    if (!facts) {
+        auto parsed = parse(key);
+        if (parsed.is_multi()) return nullptr;
+        facts = keep(entry, std::move(parsed));
+    }
+    // The facts of pgtorii's own commands quote the text.
+    return facts->first().destination == destination::local ? nullptr : facts;
+}
+
+query_facts_ptr fact_cache::find_statement_set(std::vector<keyed_statement> distinct)
+{
+    std::ranges::sort(distinct, {}, &keyed_statement::key);
+    std::string key;
+    std::vector<const statement_facts*> statements;
+    for (const auto& each : distinct) {
+        // The names of DDL are resolved differently in a batch.
+        if (each.facts->utility != utility_kind::none) return nullptr;
+        key.append(each.key).push_back(';');
+        statements.push_back(each.facts);
+    }
+    const auto entry = entry_for(entry_kind::statement_set, key, false);
+    if (auto known = find_entry(entry)) return known;
+    return has_recurred(entry) ? keep(entry, batch_of(key, statements)) : nullptr;
+}
+
+query_facts_ptr fact_cache::find_batch(std::string_view sql,
+                                       std::span<const statement_key::part> parts, bool matches)
+{
+    // These bound the time for one text, whatever the cache has.
+    constexpr std::size_t statement_count_max = 5000;
+    constexpr std::size_t distinct_bytes_max = 64UL * 1024;
+    if (parts.size() > statement_count_max) return nullptr;
+    struct known_text {
+        query_facts_ptr facts;
+        bool is_in_set = false;
+    };
+    std::unordered_map<std::string_view, known_text> distinct;
+    std::size_t distinct_bytes = 0;
+    const auto look_up = [&](std::string_view text, std::string_view key) {
+        const auto [place, is_new] = distinct.try_emplace(text);
+        auto& known = place->second;
+        if (is_new) distinct_bytes += key.size();
+        if (is_new && distinct_bytes <= distinct_bytes_max)
+            known.facts = find_statement(key, false);
+        return known.facts && stands_alone(known.facts->first()) ? &known : nullptr;
+    };
+
+    std::vector<const statement_facts*> found;
+    found.reserve(parts.size());
+    std::vector<keyed_statement> statement_set;
+    std::string mixed{sql.substr(0, static_cast<std::size_t>(parts[0].sql.data() - sql.data()))};
+    bool is_mixed = false;
+    for (const auto& [text, general, lacks_data] : parts) {
+        auto key = general;
+        auto* known = look_up(general, general);
+        if (!known) return nullptr;
+        // Another text with this key may have an argument that matters.
+        is_mixed |= known->facts->first().kind == statement_kind::call;
+        if (ignores_data(*known->facts, text)) {
+            if (auto& shared = known->facts->first().fingerprint; shared == 0)
+                shared = fingerprint(is_mostly_data(text, key) ? key : text, sql.size());
+        } else if (lacks_data) {
+            is_mixed = true;
+            if (!with_data_.make(text, omission::comments)) return nullptr;
+            key = with_data_.text();
+            known = look_up(text, key);
+        }
+        if (!known || !known->facts->is_parsed) return nullptr;
+        found.push_back(&known->facts->first());
+        if (!std::exchange(known->is_in_set, true))
+            statement_set.push_back({std::string{key}, found.back()});
+        mixed.append(key).push_back(';');
+    }
+    const auto entry = is_mixed ? entry_for(entry_kind::mixed_batch, mixed, matches)
+                                : entry_for(entry_kind::key, without_data_.text(), matches);
+    if (auto known = find_entry(entry)) return known;
+    auto batch = batch_of(sql, found);
+    constexpr std::size_t short_count_max = 4;
+    if (found.size() <= short_count_max || has_recurred(entry))
+        return keep(entry, std::move(batch));
+    batch.same_names = find_statement_set(std::move(statement_set));
+    batch.matches_query_pattern = matches;
+    return std::make_shared<const query_facts>(std::move(batch));
+}
+
+query_facts_ptr fact_cache::find(std::string_view sql, bool matches)
+{
+    if (!without_data_.make(sql, omission::comments_and_data)) return find_exact(sql, matches);
+    const auto key = without_data_.text();
+    auto facts = find_entry(entry_for(entry_kind::key, key, matches));
+    if (!facts) {
+        const auto parts = without_data_.statements(sql);
+        facts = parts.size() > 1 ? find_batch(sql, parts, matches) : find_statement(key, matches);
+    }
+    if (!facts || facts->first().destination == destination::local) return find_exact(sql, matches);
+    if (facts->is_multi() || !without_data_.lacks_data()) return facts;
+    if (ignores_data(*facts, sql)) {
+        if (auto& shared = facts->first().fingerprint; shared == 0 && is_mostly_data(sql, key))
+            shared = fingerprint(key, 0);
+        return facts;
+    }
+    facts = with_data_.make(sql, omission::comments) ? find_statement(with_data_.text(), matches)
+                                                     : nullptr;
+    return facts ? facts : find_exact(sql, matches);
 }
 
 query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rules& rules)
@@ -191,16 +326,21 @@ query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rul
     if (is_standard ? has_ambiguous_dollar_tag(sql) : !is_plain_ascii(sql)) {
         return std::make_shared<const query_facts>(unreadable(sql));
     }
-    if (sql.size() > long_bytes_) [[unlikely]]
-        return as_long(borrowed_or_analyzed(sql));
-    const bool matches = patterns_ && matches_pattern(sql);
-    if (sql.size() > limits_.text_bytes_max) return analyze(sql, matches);
-    auto& recent = shapes_[shape_bucket(sql) % shapes_.size()];
-    if (recent.facts && recent.shape.fits(sql) && recent.facts->matches_query_pattern == matches) {
-        ++counts_.key_hits;
-        return recent.facts;
+    if (sql.size() > long_bytes_) [[unlikely]] {
+        const auto borrowed = find_borrowed(sql);
+        return as_long(borrowed ? *borrowed : *find(sql, false));
     }
-    return find_in_table(sql, matches, recent);
+    const bool matches = patterns_ && matches_pattern(sql);
+    const auto borrowed = sql.size() > limits_.key_bytes_max ? find_borrowed(sql) : nullptr;
+    if (!borrowed) return find(sql, matches);
+    auto facts = std::make_shared<query_facts>(*borrowed);
+    facts->matches_query_pattern = matches;
+    return facts;
+}
+
+query_facts_ptr fact_cache::analyze_once(std::string_view sql, const analyze_limits& bounds)
+{
+    return fact_cache{{.bytes_max = 0}, bounds, 0}.find(sql, false);
 }
 
 }  // namespace pgtorii::routing

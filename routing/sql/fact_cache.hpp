@@ -1,14 +1,16 @@
 #pragma once
 
 #include "config/parameters/pattern_list.hpp"
+#include "core/base/counters.hpp"
 #include "routing/sql/analyze.hpp"
 #include "routing/sql/fact_table.hpp"
-#include "routing/sql/text_shape.hpp"
+#include "routing/sql/statement_key.hpp"
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,8 +19,7 @@ namespace pgtorii::routing {
 
 struct cache_limits {
     std::size_t bytes_max = 16 * 1024 * 1024;  ///< Of the whole cache.
-    std::size_t text_bytes_max = 64 * 1024;    ///< Longer texts are analysed each time.
-    std::size_t key_bytes_max = 8 * 1024;      ///< Of a key without literals.
+    std::size_t key_bytes_max = 64 * 1024;     ///< Longer keys are parsed each time.
 };
 
 /// What a session knows of how the server will read its texts.
@@ -28,15 +29,20 @@ struct text_rules {
         true;  ///< No byte of a multibyte character is ASCII: all but SJIS, BIG5, GBK, ...
 };
 
-/// A text with the result of analyze() under fact_cache::bounds().
+/// A text with the result of fact_cache::analyze_once().
 struct analyzed_text {
     std::string sql;
     query_facts_ptr facts;
 };
 
-/// Remembers the facts of texts, each under the most general key that determines them. One for each
-/// worker, used by its thread only. The answers are those of analyzer::analyze, whatever was asked
-/// before; only how often a long text lists one name may differ (repetition.hpp).
+/// Finds the facts of a text by the most general key that determines them: without data, without
+/// comments, or else the text itself. The statements of a batch are parsed one by one. Each worker
+/// has a cache, which only its thread uses.
+///
+/// The answers do not depend on what was asked before. They are those of analyzer::analyze(),
+/// with three exceptions. Data and comments do not count against its limits. A list of constants
+/// where the grammar wants one constant or row is left for the server to reject. A batch may lack
+/// the positions of its statements (statement_locator).
 class fact_cache {
 public:
     /// `seed` should be random for each process: clients choose the texts that are hashed.
@@ -45,6 +51,8 @@ public:
     /// Never null. Under other rules than the defaults a text with a backslash or beyond ASCII is
     /// unparsed.
     query_facts_ptr find_or_analyze(std::string_view sql, const text_rules& rules);
+    /// Returns what a cache would, on any thread.
+    static query_facts_ptr analyze_once(std::string_view sql, const analyze_limits& bounds);
 
     /// See analyzer::fingerprint(). The caller caches the result in the statement's facts.
     std::uint64_t fingerprint(std::string_view sql, std::size_t query_bytes)
@@ -66,30 +74,26 @@ public:
     /// Returns null unless this text has been borrowed.
     query_facts_ptr find_borrowed(std::string_view sql) const;
 
-    struct counters {
-        std::uint64_t exact_hits = 0;
-        std::uint64_t key_hits = 0;
-        std::uint64_t misses = 0;
-    };
-    const counters& counts() const { return counts_; }
+    /// From now on, adds one to `counter` for each text that has to be parsed.
+    void count_parses_in(relaxed_counter& counter) { parses_ = &counter; }
     std::size_t bytes() const { return known_.bytes(); }
 
 private:
-    /// From the most general to the most specific. All kinds share one table.
-    enum class key_kind : std::uint8_t {
-        without_literals,
-        without_comments,
-        comment_lengths,  // for several statements, whose facts hold offsets
-        exact,
+    /// All kinds share one table.
+    enum class entry_kind : std::uint8_t {
+        key,            // of one statement, or of a batch whose data have no bearing on its facts
+        mixed_batch,    // some of its statements have their data
+        statement_set,  // see query_facts::same_names
+        exact,          // parsed as it is
     };
     struct table_key {
         std::string_view text;
         std::uint64_t hash = 0;
+        bool matches = false;  // the result of matches_pattern(), which is part of the facts
     };
-    /// An entry that was found recently.
-    struct known_shape {
-        text_shape shape;
-        query_facts_ptr facts;  // null: a free place
+    struct keyed_statement {
+        std::string key;
+        const statement_facts* facts;
     };
     /// The patterns' result for a recent text.
     struct known_match {
@@ -97,13 +101,21 @@ private:
         bool matches = false;
     };
 
-    // `matches` is the result of matches_pattern() for the text, and a part of each of its keys.
-    table_key key_of(key_kind kind, std::string_view text, bool matches) const;
-    query_facts_ptr find_in_table(std::string_view sql, bool matches, known_shape& recent);
-    query_facts_ptr analyze(std::string_view sql, bool matches);
-    query_facts borrowed_or_analyzed(std::string_view sql);
+    table_key entry_for(entry_kind kind, std::string_view text, bool matches) const;
+    query_facts_ptr find_entry(const table_key& key);
+    query_facts_ptr keep(const table_key& key, query_facts facts);
+    bool has_recurred(const table_key& key);
+    query_facts parse(std::string_view sql);
     bool matches_pattern(std::string_view sql);
-    bool holds_for_literal_key(std::string_view sql, const query_facts& facts) const;
+
+    query_facts_ptr find(std::string_view sql, bool matches);
+    query_facts_ptr find_exact(std::string_view sql, bool matches);
+    // These return null if the text must be parsed as it is.
+    query_facts_ptr find_statement(std::string_view key, bool matches);
+    query_facts_ptr find_savepoint_command(std::string_view key, bool matches);
+    query_facts_ptr find_batch(std::string_view sql, std::span<const statement_key::part> parts,
+                               bool matches);
+    query_facts_ptr find_statement_set(std::vector<keyed_statement> distinct);
 
     cache_limits limits_;
     analyze_limits bounds_;
@@ -113,14 +125,13 @@ private:
     fact_table known_;
     std::vector<std::weak_ptr<const analyzed_text>> borrowed_;
     std::shared_ptr<const config::pattern_list> patterns_;
-    std::array<known_shape, 256> shapes_;  // by shape_bucket
-    std::vector<known_match> matches_;     // by hash; empty without patterns
+    std::vector<known_match> matches_;                 // by hash; empty without patterns
+    std::array<std::uint64_t, 1024> recent_hashes_{};  // of entries that were not kept
+    relaxed_counter* parses_ = nullptr;
     // Buffers that each call reuses.
-    std::string literal_key_;
-    std::string comment_key_;
-    std::string lengths_key_;
+    statement_key without_data_;
+    statement_key with_data_;
     std::string unquoted_;
-    counters counts_;
 };
 
 }  // namespace pgtorii::routing

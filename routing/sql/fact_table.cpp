@@ -36,7 +36,9 @@ constexpr std::size_t entry_overhead = 256;
 std::size_t bytes_of(const query_facts& facts)
 {
     std::size_t total = sizeof(query_facts) + facts.statements.capacity() * sizeof(statement_facts);
-    const auto add = [&total](const std::string& text) { total += text.capacity(); };
+    const auto add = [&total](const std::string& text) {
+        if (text.capacity() > std::string{}.capacity()) total += text.capacity();  // else inline
+    };
     for (const auto& statement : facts.statements) {
         add(statement.name);
         add(statement.value);

@@ -177,7 +177,7 @@ token lexer::next()
     return take(token_kind::punctuation, position_ + 1);
 }
 
-void blank_comments(std::string& sql, char block_filler, char line_filler)
+void blank_comments(std::string& sql)
 {
     lexer tokens(sql);
     std::size_t at = 0;
@@ -188,8 +188,7 @@ void blank_comments(std::string& sql, char block_filler, char line_filler)
             is_end ? sql.size() : static_cast<std::size_t>(next.text.data() - sql.data());
         while (at < start) {
             const auto end = std::min(comment_end(sql, at), start);
-            std::fill(sql.data() + at, sql.data() + end,
-                      sql[at] == '/' ? block_filler : line_filler);
+            std::fill(sql.data() + at, sql.data() + end, ' ');
             at = std::max(end, at + 1);
         }
         if (is_end) return;

@@ -62,7 +62,7 @@ std::size_t comment_end(std::string_view sql, std::size_t at);
 /// Overwrites all comments with blanks, so that no offset changes. To PostgreSQL a comment is a
 /// blank; libpg_query makes a token of it, which parts words that its grammar reads as one
 /// (NOT IN, NULLS FIRST, WITH ORDINALITY, the parts of a string).
-void blank_comments(std::string& sql, char block_filler = ' ', char line_filler = ' ');
+void blank_comments(std::string& sql);
 
 /// Returns the next quote from `at` on, or an earlier backslash if the string `has_escapes`.
 inline std::size_t find_quote(std::string_view sql, std::size_t at, char quote, bool has_escapes)

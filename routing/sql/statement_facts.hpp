@@ -235,8 +235,8 @@ struct statement_facts {
     bool chain = false;          ///< COMMIT/ROLLBACK AND CHAIN.
     bool is_atomic_ddl = false;  ///< DDL that takes one transaction, unlike CONCURRENTLY.
 
-    // Where the statement stands in the text. Zero length: the whole text (facts of a normalised
-    // key never have one).
+    // Where the statement stands in a batch that was parsed as a whole. Zero length: up to the end.
+    // Use statement_locator, since the facts of other batches have no positions.
     std::uint32_t text_offset = 0;
     std::uint32_t text_length = 0;
 
@@ -313,6 +313,9 @@ struct query_facts {
     std::shared_ptr<const query_facts> if_assigned;  ///< All assignments are known.
     std::shared_ptr<const query_facts> if_local;     ///< All calls last only for the transaction.
     std::shared_ptr<const query_facts> if_named;     ///< Likewise, and their names are known.
+
+    /// Of a batch: its distinct statements, whose catalog facts many batches share; or null.
+    std::shared_ptr<const query_facts> same_names;
 
     bool is_multi() const { return statements.size() > 1; }
     const statement_facts& first() const { return statements.front(); }

@@ -16,8 +16,6 @@ struct analyze_limits {
     std::uint32_t tokens_max = 20'000;
     std::uint32_t tokens_whole = 1'000;
     std::uint32_t height_max = 500;
-    /// Longer texts are first tried without their data (condense.hpp), whatever their length.
-    std::uint32_t condense_bytes_min = UINT32_MAX;
     // Texts that are too long for the parser are still scanned for where statements end, up to
     // here.
     std::uint32_t scan_bytes_max = 16 * 1024 * 1024;

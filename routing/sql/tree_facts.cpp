@@ -5,16 +5,46 @@
 
 #include <simdjson.h>
 
+#include <string>
+#include <unordered_set>
+
 namespace pgtorii::routing {
 
 namespace {
 
 using sk = statement_kind;
 
-bool is_data_statement(statement_kind kind)
+/// Returns true if the constants and parameters of a statement have no bearing on its facts, apart
+/// from those that a statement_key keeps.
+bool ignores_constants(const statement_facts& facts)
 {
-    return kind == sk::select || kind == sk::insert || kind == sk::update || kind == sk::delete_ ||
-           kind == sk::merge;
+    switch (facts.kind) {
+    case sk::call: return facts.calls_unknown_function && !facts.calls_set_config;  // not DO
+    case sk::select:
+    case sk::insert:
+    case sk::update:
+    case sk::delete_:
+    case sk::merge:
+    case sk::execute:
+    case sk::declare_cursor:
+    case sk::cursor:
+    case sk::notify: return !facts.effects_unknown && !facts.has_into && !facts.calls_set_config;
+    default: return false;
+    }
+}
+
+/// Keeps the first occurrence of each name, so that it does not matter how often a list repeats an
+/// item.
+void remove_repeated_names(statement_facts& facts)
+{
+    for (auto* const names :
+         {&facts.relations, &facts.functions, &facts.operators, &facts.targets}) {
+        if (names->size() < 2) continue;
+        std::unordered_set<std::string> seen;
+        std::erase_if(*names, [&seen](const auto& each) { return !seen.insert(each).second; });
+        names->shrink_to_fit();
+    }
+    facts.fields.shrink_to_fit();
 }
 
 }  // namespace
@@ -53,6 +83,7 @@ bool tree_reader::read_tree(std::string_view json, query_facts& facts)
         auto& statement = facts.statements.emplace_back();
         statement_reader reader(statement);
         reader.read(field.key, node);
+        if (ignores_constants(statement)) remove_repeated_names(statement);
 
         if (tree_object position; item.get(position) == simdjson::SUCCESS) {
             statement.text_offset =
@@ -68,12 +99,7 @@ bool tree_reader::read_tree(std::string_view json, query_facts& facts)
         nothing.is_read = true;
         nothing.counts_as_write = false;
     }
-    const auto& first = facts.first();
-    const bool is_call = first.kind == sk::call && !first.effects_unknown;
-    facts.depends_on_literals = facts.is_multi() || !(is_data_statement(first.kind) || is_call) ||
-                                first.names_objects || first.calls_set_config ||
-                                first.takes_advisory_lock || first.change != setting_change::none ||
-                                first.takes_numbers || first.tells_numbers;
+    facts.depends_on_literals = facts.is_multi() || !ignores_constants(facts.first());
     return true;
 }
 

@@ -1,6 +1,7 @@
 #include "routing/rules/decision.hpp"
 #include "routing/rules/rules.hpp"
 #include "routing/rules/session_tracker.hpp"
+#include "routing/sql/dollar_tags.hpp"
 #include "routing/sql/fact_cache.hpp"
 #include "routing/sql/normalize.hpp"
 #include "test/unit/routing/sql/facts_dump.hpp"
@@ -41,9 +42,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     static const rules plain{routing_parameters{}};
     static const auto view = two_nodes();
     const std::string_view text(reinterpret_cast<const char*>(data), size);
+    if (has_ambiguous_dollar_tag(text)) return 0;
     const auto cached = cache.find_or_analyze(text, {});
     const auto facts = direct.analyze(text);
-    require(dump(*cached) == dump(facts));
+    // The key of a text may lack what the parser refuses: see fact_cache.
+    require(dump(*cached, text) == dump(facts, text) || (cached->is_parsed && !facts.is_parsed));
+    require(dump(*cached, text) == dump(*fact_cache::analyze_once(text, {}), text));
     require(direct.fingerprint(text) != 0);
     require(normalize(text).size() <= normalized_bytes_max + 3);
 

@@ -281,7 +281,7 @@ analyze_long_statement(client& client, std::size_t request_bytes)
         [text, bounds = worker.facts.bounds(), deliver = facts.deliver(),
          is_wanted = facts.is_wanted()] {
             try {
-                if (is_wanted()) deliver(routing::analyze(text->sql, bounds));
+                if (is_wanted()) deliver(routing::fact_cache::analyze_once(text->sql, bounds));
             } catch (const std::exception&) {
                 deliver(nullptr);
             }

@@ -23,15 +23,12 @@ std::optional<std::uint32_t> integer_of(const protocol::bind_parameter& paramete
 }
 
 /// Returns the text of one statement of a Query, or the query that a sole EXECUTE runs. The result
-/// is empty if it uses no process ID.
+/// is empty if it uses no process ID. `sql` is the text of that statement.
 std::string text_with_process_ids(const session_record& record, const routing::query_facts& facts,
                                   const routing::statement_facts& statement, std::string_view sql)
 {
     if (!routing::may_use_process_ids(statement)) return {};
-    if (statement.kind != routing::statement_kind::execute) {
-        return std::string{sql.substr(
-            statement.text_offset, statement.text_length > 0 ? statement.text_length : sql.size())};
-    }
+    if (statement.kind != routing::statement_kind::execute) return std::string{sql};
     const auto prepared = facts.is_multi() ? nullptr : record.prepared.find(statement.name);
     if (!prepared || !prepared->facts) return {};
     const auto& content = prepared->is_sql ? prepared->facts->first().inner : prepared->facts;
@@ -69,8 +66,11 @@ void session_ids::look_up_sessions(const routing::process_id_uses& uses,
 void session_ids::look_up_for_query(std::string_view sql)
 {
     process_arguments arguments;
-    for (const auto& each : work_.request.facts->statements) {
-        const auto text = text_with_process_ids(record_, *work_.request.facts, each, sql);
+    const auto& facts = *work_.request.facts;
+    routing::statement_locator locator;
+    for (std::size_t i = 0; i < facts.statements.size(); ++i) {
+        const auto text = text_with_process_ids(record_, facts, facts.statements[i],
+                                                locator.text_of(facts, sql, i));
         if (!text.empty()) look_up_sessions(routing::find_process_ids(text), arguments);
     }
     if (awaits_lookup()) work_.request.question = work_.request.facts;
@@ -140,9 +140,11 @@ std::optional<std::string> session_ids::rewrite_query(const server_connection& s
     const auto& statements = work_.request.facts->statements;
     std::string result;
     std::size_t copied = 0;
+    routing::statement_locator locator;
     for (std::size_t i = 0; i < statements.size(); ++i) {
-        const auto& each = statements[i];
-        const auto text = text_with_process_ids(record_, *work_.request.facts, each, sql);
+        const auto original = locator.text_of(*work_.request.facts, sql, i);
+        const auto text =
+            text_with_process_ids(record_, *work_.request.facts, statements[i], original);
         if (text.empty()) continue;
         const auto uses = routing::find_process_ids(text);
         process_arguments arguments;
@@ -150,8 +152,9 @@ std::optional<std::string> session_ids::rewrite_query(const server_connection& s
         auto rewritten = rewrite_process_ids(text, uses, arguments,
                                              options_for(server, uses, i + 1 < statements.size()));
         if (rewritten.sql == text) continue;
-        result.append(sql.substr(copied, each.text_offset - copied)).append(rewritten.sql);
-        copied = each.text_length > 0 ? each.text_offset + each.text_length : sql.size();
+        const auto offset = static_cast<std::size_t>(original.data() - sql.data());
+        result.append(sql.substr(copied, offset - copied)).append(rewritten.sql);
+        copied = offset + original.size();
         if (!rewritten.signals.empty()) query_signals_[i] = std::move(rewritten.signals);
     }
     lookups_.clear();

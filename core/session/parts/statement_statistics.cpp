@@ -20,21 +20,30 @@ namespace {
 
 using part = statement_timer::part;
 
+/// The text of a statement, which is looked for in its Query only when it is needed.
+struct statement_source {
+    std::string_view query;
+    const routing::query_facts* facts = nullptr;  ///< Null: `query` has only this statement.
+    std::size_t index = 0;
+    routing::statement_locator* locator = nullptr;
+
+    std::string_view text() const { return facts ? locator->text_of(*facts, query, index) : query; }
+};
+
 /// Finds or creates the statistics entry of a statement that this worker sees for the first time,
 /// or has evicted.
-[[gnu::noinline]] query_table::handle
-make_entry(const client& client, const routing::statement_facts& facts, std::string_view sql)
+[[gnu::noinline]] query_table::handle make_entry(const client& client,
+                                                 const routing::statement_facts& facts,
+                                                 const statement_source& source)
 {
     auto& worker = client.worker;
     if (!worker.queries.is_enabled() || facts.kind == statement_kind::empty) return nullptr;
-    const auto query_bytes = sql.size();
-    sql.remove_prefix(std::min<std::size_t>(facts.text_offset, sql.size()));
-    if (facts.text_length > 0) sql = sql.substr(0, facts.text_length);
+    auto sql = source.text();
     sql = sql.substr(0, sql.find('\0'));
     if (facts.fingerprint == 0) {
         facts.fingerprint = facts.kind == statement_kind::unparsed
                                 ? routing::unparsed_fingerprint
-                                : worker.facts.fingerprint(sql, query_bytes);
+                                : worker.facts.fingerprint(sql, source.query.size());
     }
     const query_table::key key{facts.fingerprint, client.query_owner};
     if (auto known = worker.queries.find(key)) return known;
@@ -49,12 +58,12 @@ make_entry(const client& client, const routing::statement_facts& facts, std::str
         worker.loop.now());
 }
 
-/// Returns a statement's statistics entry. `sql` is the whole query that contains the statement.
+/// Returns a statement's statistics entry.
 query_table::handle entry_of(const client& client, const routing::statement_facts& facts,
-                             std::string_view sql)
+                             const statement_source& source)
 {
     auto known = client.worker.queries.find({facts.fingerprint, client.query_owner});
-    return known ? std::move(known) : make_entry(client, facts, sql);
+    return known ? std::move(known) : make_entry(client, facts, source);
 }
 
 /// Counts EXECUTE as a call of the prepared statement, like pg_stat_statements. The fingerprint of
@@ -62,11 +71,11 @@ query_table::handle entry_of(const client& client, const routing::statement_fact
 [[gnu::noinline]] query_table::handle entry_of_execute(const client& client,
                                                        const session_record& record,
                                                        const routing::statement_facts& facts,
-                                                       std::string_view sql)
+                                                       const statement_source& source)
 {
     const auto named = record.prepared.find(facts.name);
-    return named && named->facts ? entry_of(client, named->facts->first(), named->text)
-                                 : entry_of(client, facts, sql);
+    return named && named->facts ? entry_of(client, named->facts->first(), {named->text})
+                                 : entry_of(client, facts, source);
 }
 
 /// Returns the facts of the statement that an EXECUTE or a PREPARE stands for, or else `facts`.
@@ -83,11 +92,12 @@ const routing::statement_facts& executed_facts(const session_record& record,
 
 statement_timer::statement make_timed_statement(const client& client, const session_record& record,
                                                 const routing::statement_facts& facts,
-                                                std::string_view sql, statement_target target)
+                                                const statement_source& source,
+                                                statement_target target)
 {
     return {.entry = facts.kind == statement_kind::execute
-                         ? entry_of_execute(client, record, facts, sql)
-                         : entry_of(client, facts, sql),
+                         ? entry_of_execute(client, record, facts, source)
+                         : entry_of(client, facts, source),
             .kind = facts.kind,
             .counts_as = target.counts_as,
             .account = target.account_of(executed_facts(record, facts)),
@@ -183,7 +193,7 @@ statement_timer::statement make_timed_prepared(const client& client, const sessi
     const auto& facts = is_known ? statement->facts : client.worker.unreadable_facts;
     auto sent = make_timed_statement(
         client, record, facts->first(),
-        is_known ? std::string_view{statement->text} : std::string_view{}, target);
+        {is_known ? std::string_view{statement->text} : std::string_view{}}, target);
     if (is_known && statement->is_sql) sent.part = part::whole;  // runs the query, not the PREPARE
     sent.prepared = statement;
     if (!statement) work.timer.query_text = "(Execute of a cursor)";
@@ -209,9 +219,13 @@ void time_execute(const client& client, const session_record& record, session_wo
 void time_query(const client& client, const session_record& record, session_work& work,
                 std::string_view sql, statement_target target)
 {
-    for (const auto& each : work.request.facts->statements)
-        work.timer.add(make_timed_statement(client, record, each, sql, target),
+    const auto& facts = *work.request.facts;
+    routing::statement_locator locator;
+    for (std::size_t i = 0; i < facts.statements.size(); ++i) {
+        work.timer.add(make_timed_statement(client, record, facts.statements[i],
+                                            {sql, &facts, i, &locator}, target),
                        client.worker.loop.now());
+    }
     if (!logs_durations(client)) return;
     sql = sql.substr(0, sql.find('\0'));
     if (work.request.facts == client.worker.unreadable_facts)
@@ -298,9 +312,12 @@ void record_refusal(const client& client, const session_record& record)
     if (sql.empty()) return;
     const auto facts = client.worker.facts.find_or_analyze(sql, client.text_rules);
     const bool skips_begin = facts->is_multi() && facts->first().kind == statement_kind::begin;
-    const auto& refused = facts->statements[skips_begin ? 1 : 0];
+    const std::size_t index = skips_begin ? 1 : 0;
+    const auto& refused = facts->statements[index];
     if (refused.destination == routing::destination::local) return;
-    if (const auto entry = make_timed_statement(client, record, refused, sql, {}).entry) {
+    routing::statement_locator locator;
+    const statement_source source{sql, facts.get(), index, &locator};
+    if (const auto entry = make_timed_statement(client, record, refused, source, {}).entry) {
         entry->row.counts.add_refusal();
         entry->row.counts.wait_time += client.worker.loop.now() - client.state_since;
     }

@@ -71,6 +71,7 @@ bool forward_query(session_state& session, server_connection& server, const requ
     prepare_embedded_query(session, server);
     work.request.reason = routing::reason::multi_statement;
     work.progress.statement_index = 0;
+    work.progress.locator = {};
     work.progress.has_embedded_query = true;
     work.commit.give_up();
     send_query(session, server, query, bytes);

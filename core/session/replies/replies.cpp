@@ -240,10 +240,12 @@ void on_completed(session_state& session, server_connection& server, const proto
             index >= work.request.facts->statements.size())
             return;
         const auto& facts = work.request.facts->statements[index];
-        std::string_view text = work.effects_text;
-        // Length zero means up to the end of the text.
-        text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
-        if (facts.text_length > 0) text = text.substr(0, facts.text_length);
+        // These are never replayed, and finding their text would mean scanning the whole batch.
+        const bool needs_text = facts.kind != routing::statement_kind::select &&
+                                !routing::writes_rows(facts) && !routing::begins_or_ends(facts);
+        const auto text = needs_text ? work.progress.locator.text_of(*work.request.facts,
+                                                                     work.effects_text, index)
+                                     : std::string_view{};
         apply(facts, text, facts.assignments);
         if (session.used_ids()) session.ids().on_completion(index, protocol::as_text(body));
     } else {

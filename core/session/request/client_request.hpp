@@ -5,6 +5,7 @@
 #include "core/prepared/prepared_statements.hpp"
 #include "routing/rules/decision.hpp"
 #include "routing/sql/builtin_names.hpp"
+#include "routing/sql/statement_locator.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -282,11 +283,12 @@ public:
     core::commit_wait commit_wait;
 
     // These independent fields record what the statements of the request have done.
-    std::size_t statement_index = 0;    ///< The number of completed statements of a Query.
-    bool has_effects = false;           ///< Statements of the Query change the session.
-    bool pins = false;                  ///< A statement has pinned the session.
-    bool is_sole_pin_cause = false;     ///< Only this request makes the session's state uncertain.
-    bool may_end_failed_state = false;  ///< A statement may end a failed transaction.
+    std::size_t statement_index = 0;     ///< The number of completed statements of a Query.
+    routing::statement_locator locator;  ///< Of the statements of that Query.
+    bool has_effects = false;            ///< Statements of the Query change the session.
+    bool pins = false;                   ///< A statement has pinned the session.
+    bool is_sole_pin_cause = false;      ///< Only this request makes the session's state uncertain.
+    bool may_end_failed_state = false;   ///< A statement may end a failed transaction.
     bool has_ended_transaction = false;
     bool has_executed = false;        ///< An Execute has been sent.
     bool has_embedded_query = false;  ///< A Query has come before the Sync of extended messages.

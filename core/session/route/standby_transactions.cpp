@@ -9,7 +9,7 @@
 #include "core/statistics/census.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
-#include "routing/sql/literal_key.hpp"
+#include "routing/sql/statement_key.hpp"
 
 #include <fmt/format.h>
 
@@ -194,8 +194,8 @@ std::uint64_t statement_fingerprint(const client& client, const session_record& 
     if (sql.size() + protocol::frame_header::size >=
         static_cast<std::size_t>(client.settings->repair_bytes_max))
         sql = sql.substr(0, kept_statement_bytes);
-    std::string key;
-    if (!routing::make_literal_key(sql, key) && !routing::make_comment_key(sql, key)) key = sql;
+    routing::statement_key general{SIZE_MAX};
+    std::string key{general.make(sql, routing::omission::comments_and_data) ? general.text() : sql};
     for (const auto part : {client.database(), client.user()}) {
         key += '\0';
         key += part;

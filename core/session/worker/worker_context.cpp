@@ -15,14 +15,14 @@ worker_context::worker_context(runtime::worker& worker_loop, process_services& s
       services(shared),
       figures(shared.figures.of_worker(worker_loop.index())),
       login(std::move(first_login)),
-      facts({.bytes_max = static_cast<std::size_t>(settings->fact_cache_size)},
-            {.condense_bytes_min = 2048},
+      facts({.bytes_max = static_cast<std::size_t>(settings->fact_cache_size)}, {},
             std::uint64_t{std::random_device{}()} << 32 | std::random_device{}()),
       queries(static_cast<std::size_t>(settings->query_stats_size)),
       statement_ids(worker_loop.index(), static_cast<std::size_t>(settings->fact_cache_size) / 2),
       unreadable_facts(std::make_shared<const routing::query_facts>(routing::unreadable({}))),
       random(std::random_device{}())
 {
+    facts.count_parses_in(figures.parsed_statements);
     apply_settings();
 }
 

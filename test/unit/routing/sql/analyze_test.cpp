@@ -447,15 +447,16 @@ TEST_CASE("The first character of the text is noted")
 
 TEST_CASE("Only plain data statements are free of their literals")
 {
-    for (const char* sql : {"SELECT 1", "INSERT INTO t VALUES (1)", "UPDATE t SET a = 1",
-                            "DELETE FROM t", "SELECT f('x'), random()"}) {
+    for (const char* sql :
+         {"SELECT 1", "INSERT INTO t VALUES (1)", "UPDATE t SET a = 1", "DELETE FROM t",
+          "SELECT f('x'), random()", "SELECT nextval('s')", "SELECT 't'::regclass",
+          "SELECT regclass 't'", "SELECT pg_advisory_lock(1)"}) {
         INFO(sql);
         CHECK_FALSE(analyze(sql, {})->depends_on_literals);
     }
-    for (const char* sql :
-         {"SET x = 1", "SELECT 1; SELECT 2", "SELECT nextval('s')", "SELECT 't'::regclass",
-          "SELECT regclass 't'", "SELECT set_config('a', 'b', true)", "COPY t TO STDOUT",
-          "SELECT pg_advisory_lock(1)", "SELECT FROM WHERE", "PGPOOL SHOW port", ""}) {
+    for (const char* sql : {"SET x = 1", "SELECT 1; SELECT 2", "SELECT 1 INTO t",
+                            "DO 'BEGIN PERFORM f(); END'", "SELECT set_config('a', 'b', true)",
+                            "COPY t TO STDOUT", "SELECT FROM WHERE", "PGPOOL SHOW port", ""}) {
         INFO(sql);
         CHECK(analyze(sql, {})->depends_on_literals);
     }

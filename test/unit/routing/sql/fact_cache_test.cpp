@@ -1,7 +1,5 @@
 #include "routing/sql/fact_cache.hpp"
-#include "routing/sql/literal_key.hpp"
-#include "routing/sql/text_shape.hpp"
-#include "test/unit/routing/sql/facts_dump.hpp"
+#include "test/unit/routing/sql/checked_cache.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -54,6 +52,12 @@ const std::vector<std::string> seeds{
     "WITH x AS (SELECT 1), y AS (SELECT * FROM x WHERE a = 'b') SELECT * FROM y, z LIMIT 5",
     "PREPARE p AS SELECT * FROM t WHERE a = $1 AND b = 'c' AND d = 5",
     "EXPLAIN (ROUTE) SELECT * FROM t WHERE a = 1 AND b = 'c'",
+    "INSERT INTO t VALUES (1, NULL, 'a'::d, now()), (-2, true, E'\\\\', DEFAULT) RETURNING 3",
+    "SELECT ARRAY[1, f(2), ARRAY['a']], a NOT IN ((SELECT 1, x, 2 FROM y, x)), (a, b) IN ((1, 2))",
+    "BEGIN; UPDATE t SET a = 1 WHERE b = 'x;';; SET LOCAL c = 2; CALL p('a'); COMMIT -- 3",
+    "SAVEPOINT s1_x2",
+    "ROLLBACK TO SAVEPOINT \"S1 x2\";",
+    "EXECUTE p(1, 'a'); FETCH 5 FROM c; NOTIFY n, 'b'; DECLARE d CURSOR FOR SELECT 6",
     "SELECT interval(3) '1 second', timestamp(0) 'now', time(3) '1:00', bit(3) '101', char(5) 'x'",
 };
 
@@ -178,20 +182,17 @@ std::vector<std::string> corpus()
     return texts;
 }
 
-std::string key_of(std::string_view sql)
-{
-    std::string key;
-    return make_literal_key(sql, key) ? key : "refused";
-}
-
 }  // namespace
 
 TEST_CASE("What the cache answers is what analysis answers")
 {
-    constexpr unsigned seed = 20'260'101;
+    const unsigned seed = 20'260'101 + Catch::rngSeed();
     INFO("seed " << seed);
     std::mt19937 random(seed);
     fact_cache cache({}, {}, 1);
+    relaxed_counter parses;
+    cache.count_parses_in(parses);
+    int hit_count = 0;
     analyzer direct({});
     const auto texts = corpus();
     for (int i = 0; i < 20'000; ++i) {
@@ -199,119 +200,121 @@ TEST_CASE("What the cache answers is what analysis answers")
         const auto& base =
             random() % 2 == 0 ? seeds[random() % seeds.size()] : texts[random() % texts.size()];
         const auto text = mutate(base, random);
+        const auto parsed_before = parses.get();
         const auto cached = cache.find_or_analyze(text, plain);
+        hit_count += parses.get() == parsed_before ? 1 : 0;
         const auto facts = direct.analyze(text);
-        const auto expected = dump(facts);
+        const auto expected = dump(facts, text);
         if (facts.is_parsed && facts.is_multi() && outline(text, {}).is_single) {
             FAIL_CHECK("several statements, but not by their tokens: " << text);
         }
-        if (dump(*cached) != expected) {
+        if (dump(*cached, text) != expected) {
             INFO("text: " << text);
-            CHECK(dump(*cached) == expected);
+            CHECK(dump(*cached, text) == expected);
         }
         // Under standard_conforming_strings = off a backslash may hide a quote.
         const auto other = cache.find_or_analyze(text, text_rules{false, true});
         const bool is_clear = std::all_of(text.begin(), text.end(), [](char c) {
             return static_cast<unsigned char>(c) < 0x80 && c != '\\';
         });
-        const auto expected_other = is_clear ? expected : dump(unreadable(text));
-        if (dump(*other) != expected_other) {
+        const auto expected_other = is_clear ? expected : dump(unreadable(text), text);
+        if (dump(*other, text) != expected_other) {
             INFO("text under other rules: " << text);
-            CHECK(dump(*other) == expected_other);
+            CHECK(dump(*other, text) == expected_other);
         }
     }
     // The test would prove nothing if the cache never answered.
-    CHECK(cache.counts().key_hits > 500);
-    CHECK(cache.counts().exact_hits > 100);
+    CHECK(hit_count > 600);
 }
 
-TEST_CASE("Keys keep apart what the grammar tells apart")
+TEST_CASE("Texts that differ in their data share facts, without another parse")
 {
-    CHECK(key_of("SELECT 1") == key_of("SELECT 42"));
-    CHECK(key_of("SELECT 'a;''b'") == key_of("SELECT ''"));
-    CHECK(key_of("SELECT 1.5") == key_of("SELECT 9999999999"));
-    CHECK(key_of("SELECT 1.5") == key_of("SELECT 2147483648"));
-    CHECK(key_of("SELECT 1") == key_of("SELECT 2147483647"));
-    CHECK(key_of("SELECT 1") != key_of("SELECT 1.5"));
-    CHECK(key_of("SELECT 1") != key_of("SELECT '1'"));
-    CHECK(key_of("SELECT 1") != key_of("SELECT  1"));
-    CHECK(key_of("SELECT a1") != key_of("SELECT a2"));
-    CHECK(key_of("SELECT $1") != key_of("SELECT $2"));
-    CHECK(key_of("SELECT \"1\"") != key_of("SELECT \"2\""));
-    CHECK(key_of("SELECT 'a'\n'b'") == "refused");
-    CHECK(key_of("SELECT 'grün'") == key_of("SELECT 'rot'"));
-    for (const char* refused : {"SELECT E'a'",
-                                "SELECT e'a'",
-                                "SELECT B'1'",
-                                "SELECT X'1'",
-                                "SELECT N'a'",
-                                "SELECT U&'a'",
-                                "SELECT U&\"a\"",
-                                "SELECT $$a$$",
-                                "SELECT $a$b$a$",
-                                "SELECT 'a\\b'",
-                                "SELECT 'a' -- c\n'b'",
-                                "SELECT /* /* c */ 1",
-                                "SELECT 'open",
-                                "SELECT \"open",
-                                "SELECT \xC3\xA4",
-                                "SELECT \"\xC3\xA4\"",
-                                "SELECT 1a",
-                                "SELECT 1e",
-                                "SELECT 1..2",
-                                "SELECT .5",
-                                "SELECT 0x1",
-                                "SELECT 1_0",
-                                "SELECT 0000000001",
-                                "SELECT \x01",
-                                "SELECT a::FLOAT(3)",
-                                "SELECT $1a",
-                                "SELECT 1$"}) {
-        INFO(refused);
-        CHECK(key_of(refused) == "refused");
-    }
-}
-
-TEST_CASE("A shape fits a text only if that has its key")
-{
-    constexpr unsigned seed = 20'261'224;
-    INFO("seed " << seed);
-    std::mt19937 random(seed);
-    int fits = 0;
-    for (int i = 0; i < 100'000; ++i) {
-        const auto& base = seeds[random() % seeds.size()];
-        const auto one = mutate(base, random);
-        const auto other = mutate(random() % 2 == 0 ? base : one, random);
-        const auto key = key_of(one);
-        if (key == "refused" || !text_shape{key}.fits(other)) continue;
-        ++fits;
-        if (key_of(other) != key) FAIL_CHECK("\"" << other << "\" has not the key of " << one);
-    }
-    CHECK(fits > 1'000);
-
-    const text_shape like{key_of("SELECT a FROM t WHERE b = 1 AND c = 'x' LIMIT 5")};
-    CHECK(like.fits("SELECT a FROM t WHERE b = 123456789 AND c = '' LIMIT 0"));
-    for (const char* other :
-         {"", "SELECT a FROM t WHERE b = ", "SELECT a FROM t WHERE b = 1 AND c = 'x' LIMIT",
-          "SELECT a FROM t WHERE b = 1 AND c = 'x' LIMIT 5 ",
-          "SELECT a FROM t WHERE b = 1 AND c = 'x' LIMIT 5a",
-          "SELECT a FROM t WHERE b = 1 AND c = x LIMIT 5",
-          "SELECT a FROM t WHERE b = 1.5 AND c = 'x' LIMIT 5"}) {
+    checked_cache known;
+    for (const auto& [one, other] : std::initializer_list<std::pair<const char*, const char*>>{
+             {"SELECT a FROM t WHERE b = 1 AND c = 'x'",
+              "SELECT a FROM t WHERE b = 22 AND c = 'y'"},
+             {"SELECT nextval('a'), pg_advisory_lock(1)",
+              "SELECT nextval('b'), pg_advisory_lock(2)"},
+             {"INSERT INTO t VALUES ('\\u00e9')", "INSERT INTO t VALUES (E'\\\\u00e8\\n')"},
+             {"INSERT INTO t VALUES (1, NULL, now())",
+              "INSERT INTO t VALUES (true, 'a', now()), (NULL, -2.5, now())"},
+             {"SELECT ARRAY[1], $$a$$::float", "SELECT ARRAY[2, 3], $q$b$q$::float"},
+             {"BEGIN; UPDATE t SET a = 1; COMMIT", "BEGIN; UPDATE t SET a = 234; COMMIT"},
+             {"SET a = 1; SELECT 1", "SET a = 1; SELECT 234"},
+             {"EXECUTE p(1, 'a')", "EXECUTE p(2, 'b')"}}) {
         INFO(other);
-        CHECK_FALSE(like.fits(other));
+        const auto first = known.find(one);
+        const auto parses = known.parses.get();
+        CHECK(known.find(other) == first);
+        CHECK(known.parses.get() == parses);
     }
 }
 
-TEST_CASE("Texts that differ in literals share facts when literals don't matter")
+TEST_CASE("A new batch of known statements, or a new savepoint, costs no parse")
 {
-    fact_cache cache({}, {}, 1);
-    const auto first = cache.find_or_analyze("SELECT a FROM t WHERE b = 1 AND c = 'x'", plain);
-    CHECK(cache.find_or_analyze("SELECT a FROM t WHERE b = 22 AND c = 'y'", plain) == first);
-    CHECK(cache.counts().key_hits == 1);
-    const auto sequence = cache.find_or_analyze("SELECT nextval('a')", plain);
-    CHECK(cache.find_or_analyze("SELECT nextval('b')", plain) != sequence);
-    CHECK(cache.find_or_analyze("SELECT nextval('a')", plain) == sequence);
-    CHECK(cache.counts().exact_hits == 1);
+    checked_cache known;
+    for (const auto* const sql : {"SELECT 1; DELETE FROM t WHERE a = 1; SELECT 1", "SAVEPOINT s1",
+                                  "RELEASE SAVEPOINT \"s1\"", "ROLLBACK TO s1;"})
+        known.find(sql);
+    const auto parses = known.parses.get();
+    known.find("SELECT 2; SELECT 3; DELETE FROM t WHERE a = 4; DELETE FROM t WHERE a = 5;");
+    const auto bytes = known.cache.bytes();
+    for (const auto* const sql :
+         {"SAVEPOINT \"s140_X17\"", "RELEASE SAVEPOINT Active_1", "ROLLBACK TO sa_savepoint_2;"})
+        CHECK(known.find(sql)->first().fingerprint == known.direct.fingerprint(sql));
+    CHECK(known.parses.get() == parses);
+    CHECK(known.cache.bytes() == bytes);
+}
+
+TEST_CASE("Long batches of the same statements share their names, and are kept only if they recur")
+{
+    checked_cache known;
+    const auto batch = [](std::string_view order) {
+        std::string sql = "BEGIN";
+        for (const char table : order)
+            sql.append("; DELETE FROM ").append(1, table).append(" WHERE a = 1");
+        return sql;
+    };
+    known.find(batch("ttuu"));
+    const auto names = known.find(batch("tutu"))->same_names;
+    REQUIRE(names);
+    CHECK(names->statements.size() == 3);
+    const auto bytes = known.cache.bytes();
+    CHECK(known.find(batch("uuutt"))->same_names == names);
+    CHECK(known.cache.bytes() == bytes);
+    CHECK(known.find(batch("uuutv"))->same_names != names);
+    CHECK(known.find(batch("uuuuu"))->same_names != names);
+    const auto again = known.find(batch("uuutt"));
+    CHECK(known.find(batch("uuutt")) == again);
+}
+
+TEST_CASE("No client can plant facts for a text by sending its key")
+{
+    checked_cache known;
+    for (const auto* const sql : {"SET datestyle = ''",
+                                  "SET datestyle = 'iso'",
+                                  "SET datestyle = ''; SELECT 0",
+                                  "SET datestyle = 'iso'; SELECT 0",
+                                  "CALL p(''); SELECT 0",
+                                  "CALL p('SET a.b = 1'); SELECT 0",
+                                  "CALL p('SELECT set_config(''a.b'', ''c'', false)')",
+                                  "CALL p(E'')",
+                                  "CALL p(E'SET\\na.b = 1')",
+                                  "SELECT 0::float(0)",
+                                  "SELECT 0::float(1)",
+                                  "SELECT 0::float(54)",
+                                  "DO $$$$",
+                                  "DO $$BEGIN SET a.b = 1; END$$",
+                                  "SELECT current_setting('')",
+                                  "SELECT current_setting('In_Hot_Standby')",
+                                  "SELECT current_setting(E'')",
+                                  "SELECT current_setting(E'in\\_hot_standby')",
+                                  "SELECT current_setting($$$$)",
+                                  "SELECT current_setting($$in_hot_standby$$)",
+                                  "SAVEPOINT \"s\"",
+                                  "SAVEPOINT \"t\""}) {
+        for (int i = 0; i < 2; ++i) known.find(sql);
+    }
 }
 
 TEST_CASE("A text that reads like the key of another is a text of its own")
@@ -351,19 +354,21 @@ TEST_CASE("Query patterns look at the exact text without its double quotes")
     auto parsed =
         config::pattern_list::parse(".*'t2'.*;select x from y", config::pattern_syntax::queries);
     REQUIRE(parsed.has_value());
+    relaxed_counter parses;
+    cache.count_parses_in(parses);
     cache.set_query_patterns(std::make_shared<const config::pattern_list>(std::move(*parsed)));
     CHECK(matches("SELECT 't2'"));
     CHECK_FALSE(matches("SELECT 't3'"));
     CHECK(matches("SELECT 't2'"));
     CHECK(matches("SELECT \"x\" FROM \"y\""));
-    const auto misses = cache.counts().misses;
+    const auto misses = parses.get();
     for (int i = 0; i < 10; ++i) {
         const auto start = "SELECT 1 /* " + std::to_string(i);
         CHECK(matches((start + " 't2' */").c_str()));
         CHECK(matches((start + "'t2' */").c_str()));
         CHECK_FALSE(matches((start + " 't3' */").c_str()));
     }
-    CHECK(cache.counts().misses == misses + 2);
+    CHECK(parses.get() == misses + 2);
     cache.set_query_patterns(nullptr);
     CHECK_FALSE(matches("SELECT 't2'"));
 }
@@ -373,6 +378,8 @@ TEST_CASE("The cache keeps to its bytes and drops what was used least recently")
     cache_limits limits;
     limits.bytes_max = 64 * 1024;
     fact_cache cache(limits, {}, 1);
+    relaxed_counter parses;
+    cache.count_parses_in(parses);
     const auto kept = cache.find_or_analyze("SELECT 1 FROM kept", plain);
     for (int i = 0; i < 2'000; ++i) {
         cache.find_or_analyze("SELECT 1 FROM t" + std::to_string(i), plain);
@@ -383,17 +390,17 @@ TEST_CASE("The cache keeps to its bytes and drops what was used least recently")
     CHECK(cache.bytes() > limits.bytes_max / 2);
     SECTION("a text that was dropped is analysed again, and alike")
     {
-        const auto misses = cache.counts().misses;
+        const auto misses = parses.get();
         CHECK(cache.find_or_analyze("SELECT 1 FROM t0", plain)->first().relations.front() == "t0");
-        CHECK(cache.counts().misses == misses + 1);
+        CHECK(parses.get() == misses + 1);
     }
-    SECTION("long texts are analysed each time")
+    SECTION("long keys are analysed each time")
     {
-        const auto text = "SELECT '" + std::string(limits.text_bytes_max, 'x') + "'";
+        const auto text = "SELECT 1" + std::string(limits.key_bytes_max, ' ');
         CHECK(cache.find_or_analyze(text, plain)->is_parsed);
-        const auto misses = cache.counts().misses;
+        const auto misses = parses.get();
         cache.find_or_analyze(text, plain);
-        CHECK(cache.counts().misses == misses + 1);
+        CHECK(parses.get() == misses + 1);
     }
 }
 

@@ -1,8 +1,10 @@
 #pragma once
 
 #include "routing/sql/statement_facts.hpp"
+#include "routing/sql/statement_locator.hpp"
 
 #include <string>
+#include <string_view>
 
 namespace pgtorii::routing {
 
@@ -99,6 +101,22 @@ inline std::string dump(const query_facts& facts)
     return all + (facts.is_parsed ? "parsed " : "") +
            (facts.depends_on_literals ? "literal " : "") +
            (facts.starts_with_blank ? "blank " : "") + (facts.starts_like_read ? "read" : "");
+}
+
+/// The same with the summary of the facts, and with the statements' texts in place of positions.
+inline std::string dump(query_facts facts, std::string_view sql)
+{
+    std::string all;
+    statement_locator locator;
+    for (std::size_t i = 0; i < facts.statements.size(); ++i)
+        all.append("<").append(locator.text_of(facts, sql, i)).append(">");
+    for (auto& each : facts.statements) each.text_offset = each.text_length = 0;
+    for (const bool flag :
+         {facts.names_statements, facts.runs_hidden_code, facts.is_stateless, facts.is_plain_read,
+          facts.is_self_contained, facts.uses_process_ids, facts.if_assigned != nullptr,
+          facts.if_local != nullptr, facts.if_named != nullptr})
+        all += flag ? '1' : '0';
+    return all + dump(facts);
 }
 
 }  // namespace pgtorii::routing

@@ -3,11 +3,12 @@
 
 #include "routing/sql/fact_cache.hpp"
 #include "routing/sql/statement_scan.hpp"
-#include "routing/sql/text_shape.hpp"
-#include "test/unit/routing/sql/facts_dump.hpp"
+#include "test/unit/routing/sql/checked_cache.hpp"
 
 #include <catch2/catch.hpp>
 
+#include <algorithm>
+#include <array>
 #include <initializer_list>
 #include <random>
 #include <string>
@@ -115,11 +116,13 @@ constexpr std::string_view forms_parsed_once[] = {
     "SELECT current_setting('in_hot' --#\n'_standby')",
     "PREPARE p AS /*#*/ SELECT 1",
     "no SQL /*#*/",
+    "BEGIN /*#*/; SET a = 1 --#\n; SELECT 2",
+    "SELECT 1 IN (@); SET a = 1",
+    "INSERT INTO t VALUES (@), (@ , ~),(@) --#",
+    "SELECT ARRAY[@], array [~]",
 };
 
 constexpr std::string_view forms_parsed_again[] = {
-    "BEGIN /*#*/; SET a = 1 --#\n; SELECT 2",
-    "SELECT 1 IN (@); SET a = 1",
     "SELECT 1 IN (@), set_config('a.b', ?, true) /*#*/",
     "EXPLAIN (ROUTE) SELECT 1 /*#*/",
     "SET a.b = '/*#*/'",
@@ -127,23 +130,6 @@ constexpr std::string_view forms_parsed_again[] = {
     "SELECT set_config('a.b', $q$/*#*/$q$, false)",
     "SELECT set_config('a.b', E'c'\n'\\' /*#*/', false)",
     "SELECT nullif(@), min(~) FROM t JOIN (@) u ON true",
-};
-
-struct checked_cache {
-    explicit checked_cache(const analyze_limits& bounds = {}) : cache({}, bounds, 1), direct(bounds)
-    {
-    }
-
-    query_facts_ptr find(const std::string& sql)
-    {
-        INFO(sql.substr(0, 500));
-        auto facts = cache.find_or_analyze(sql, {});
-        REQUIRE(dump(*facts) == dump(direct.analyze(sql)));
-        return facts;
-    }
-
-    fact_cache cache;
-    analyzer direct;
 };
 
 }  // namespace
@@ -173,12 +159,18 @@ TEST_CASE("No comment or list gives a text the facts of another")
     INFO("seed " << seed);
     variant_maker maker(seed, true);
     checked_cache known;
+    int hit_count = 0;
+    const auto check = [&](std::string_view form) {
+        const auto parses = known.parses.get();
+        known.find(maker.fill(form));
+        hit_count += known.parses.get() == parses ? 1 : 0;
+    };
     for (int i = 0; i < 300; ++i) {
-        for (const auto form : forms_parsed_once) known.find(maker.fill(form));
-        for (const auto form : forms_parsed_again) known.find(maker.fill(form));
+        std::ranges::for_each(forms_parsed_once, check);
+        std::ranges::for_each(forms_parsed_again, check);
     }
-    CHECK(known.cache.counts().key_hits > 2'000);
-    CHECK(known.cache.counts().misses > 1'000);
+    CHECK(hit_count > 2'000);
+    CHECK(known.parses.get() > 1'000);
 }
 
 TEST_CASE("Similar texts with different facts are kept apart")
@@ -195,32 +187,79 @@ TEST_CASE("Similar texts with different facts are kept apart")
     CHECK(known.find("SELECT 1 IN ($1), set_config($3, $2, true)") != first);
 }
 
-TEST_CASE("A comment or list that takes a text over a bound leaves it unparsed")
+TEST_CASE("Only what is left in the key counts against the bounds of the parser")
 {
-    const auto check = [](const analyze_limits& bounds, const std::string& within,
-                          const std::string& beyond) {
-        checked_cache known(bounds);
-        for (int i = 0; i < 2; ++i) CHECK(known.find(within)->is_parsed);
-        CHECK_FALSE(known.find(beyond)->is_parsed);
+    const auto is_parsed = [](const analyze_limits& bounds, const std::string& sql) {
+        return fact_cache::analyze_once(sql, bounds)->is_parsed;
     };
-    const auto list_of = [](int count) {
+    const auto list_of = [](const std::string& prefix, int count) {
         std::string sql = "SELECT current_setting('a.b') IN (0";
-        for (int i = 1; i < count; ++i) sql += "," + std::to_string(i);
+        for (int i = 1; i < count; ++i) sql += "," + prefix + std::to_string(i);
         return sql + ")";
     };
-    check({.bytes_max = 20}, "SELECT 1 /**/", "SELECT 1 /* a longer comment */");
-    check({.height_max = outline("SELECT 1 IN (1)", {}).height}, "SELECT 1 IN (1)",
-          "SELECT 1 IN (-1)");
-    check({.tokens_max = 50}, list_of(1), list_of(50));
-    check({}, list_of(1), list_of(11'000));
+    CHECK(is_parsed({.bytes_max = 20}, "SELECT 1 /* a longer comment */"));
+    CHECK_FALSE(is_parsed({.bytes_max = 20}, "SELECT a_longer_column"));
+    CHECK(is_parsed({.tokens_max = 50}, list_of("", 50)));
+    CHECK_FALSE(is_parsed({.tokens_max = 50}, list_of("a", 50)));
+    CHECK(is_parsed({}, list_of("", 110'000)));
+    CHECK_FALSE(is_parsed({}, list_of("a", 11'000)));
 }
 
-TEST_CASE("Comments do not change a text's slot in the cache of recent statements")
+TEST_CASE("Generated batches with long lists have the facts of their whole text")
 {
-    CHECK(shape_bucket("BEGIN /* 1 */") == shape_bucket("BEGIN /* 234 */"));
-    CHECK(shape_bucket("ROLLBACK -- 1") == shape_bucket("ROLLBACK -- 234"));
-    CHECK(shape_bucket("/* 1 */ BEGIN") == shape_bucket("/* 234 */ BEGIN"));
-    CHECK(shape_bucket("/* 1 */ BEGIN") != shape_bucket("/* 1 */ COMMIT"));
+    constexpr auto frames = std::to_array(
+        {"SELECT @ FROM t", "SELECT * FROM t WHERE a IN (@) FOR SHARE", "INSERT INTO t VALUES (@)",
+         "INSERT INTO t VALUES (1, now()), (@), (NULL)", "UPDATE s.t SET a = ARRAY[@]",
+         "WITH d AS (DELETE FROM u) SELECT coalesce(@)",
+         "SELECT a NOT IN (SELECT @, x, 1 FROM y, x)",
+         "SELECT FROM t AS values (a), (SELECT @, x, 1 FROM y, x, z) s", "BEGIN /*@*/",
+         "SELECT @ INTO n", "SET a.b = 1 /*@*/", "CALL p(ARRAY[@])"});
+    constexpr auto items = std::to_array({"1",
+                                          "22 ",
+                                          "-3.5e1",
+                                          "'a;'",
+                                          "NULL",
+                                          "$2",
+                                          "$$,$$",
+                                          "'a'\n'b'",
+                                          "f(1, 2)",
+                                          "g(a := 1)",
+                                          "1::d",
+                                          "-1::d",
+                                          "(TABLE v)",
+                                          "t.c",
+                                          "1 ### 2",
+                                          "nextval('s')",
+                                          "set_config('a.b', 'c', true)",
+                                          "current_setting('in_hot_standby')",
+                                          "a[1:2]",
+                                          "DEFAULT",
+                                          "1 -- ,\n",
+                                          "interval '1' day",
+                                          "\"a,)'1\"",
+                                          "x IN (1, h())",
+                                          "E'\\', 1'",
+                                          "X'1F'"});
+    const auto seed = Catch::rngSeed() + 53;
+    INFO("seed " << seed);
+    std::minstd_rand random{seed};
+    checked_cache known;
+    int composed_count = 0;
+    for (int round = 0; round < 1000; ++round) {
+        std::string sql;
+        for (auto count = random() % 3 + 1; count > 0; --count) {
+            std::string list = items.at(random() % items.size());
+            for (int run = 0; run < 3; ++run) {
+                const auto* const item = items.at(random() % items.size());
+                for (auto times = random() % 15; times > 0; --times) list.append(",").append(item);
+            }
+            sql += frames.at(random() % frames.size());
+            sql.replace(sql.find('@'), 1, list).append(count > 1 || round % 2 == 0 ? "; " : "");
+        }
+        const auto facts = known.find(sql);
+        composed_count += facts->is_multi() && facts->first().text_length == 0 ? 1 : 0;
+    }
+    CHECK(composed_count > 200);
 }
 
 TEST_CASE("The continuation of an escape string hides no statement")
