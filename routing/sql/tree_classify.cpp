@@ -162,6 +162,7 @@ void statement_reader::classify_isolation(const tree_object& node, std::string_v
     }
     if (is_default || facts_.name == "transaction_isolation") {
         facts_.begin_isolation = isolation_of(constant_text(value));
+        facts_.begin_uncommitted = equals_ignoring_case(constant_text(value), "read uncommitted");
     }
     facts_.begin_read_write =
         facts_.name == "transaction_read_only" && is_off(constant_text(value));

@@ -13,7 +13,7 @@
 #include <algorithm>
 #include <chrono>
 #include <iterator>
-#include <ranges>
+#include <optional>
 #include <utility>
 
 namespace pgtorii::core {
@@ -241,40 +241,44 @@ bool cannot_use_sequences(const routing::query_facts& text)
                                       text.first().kind == routing::statement_kind::set);
 }
 
-/// DISCARD takes a snapshot, after which SET TRANSACTION may only repeat the isolation level.
-/// Returns false for a text that does more before its first query.
-bool tolerates_earlier_snapshot(const routing::query_facts& text)
+/// DISCARD takes a snapshot, after which SET TRANSACTION may only repeat the characteristics of the
+/// transaction. Returns the command that gives a transaction block in advance those which `query`
+/// chooses before its first query; it is empty if none is needed. Returns nullopt if no command
+/// makes up for the earlier snapshot.
+std::optional<std::string> characteristics_for(const server_connection& server,
+                                               const routing::query_facts& query)
 {
-    const auto& first = text.first();
-    if (first.begin_isolation == routing::isolation::unspecified) return true;
-    return first.kind != statement_kind::set && !first.begin_deferrable &&
-           !first.begin_not_deferrable && !first.begin_read_write &&
-           std::ranges::none_of(text.statements | std::views::drop(1), must_precede_snapshot);
-}
-
-/// Returns the command that sets in advance the isolation level with which a Query begins in a
-/// transaction block, or an empty string.
-std::string_view isolation_before(const routing::query_facts& text, const server_connection& server)
-{
-    const auto& first = text.first();
-    if (server.status != 'T' || first.changes_default_isolation) return {};
-    switch (first.begin_isolation) {
-    case routing::isolation::read_committed:
-        return first.begin_uncommitted ? "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED"
-                                       : "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
-    case routing::isolation::repeatable_read:
-        return "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";
-    case routing::isolation::serializable: return "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE";
-    case routing::isolation::unspecified: break;
+    using enum routing::isolation;
+    if (server.status != 'T') return "";
+    std::string_view level;
+    bool is_read_write = false;
+    for (const auto& each : query.statements) {
+        if (each.kind == statement_kind::lock && !level.empty()) return std::nullopt;
+        if (!changes_characteristics(each) && each.kind != statement_kind::set) break;
+        if (!changes_characteristics(each) || each.name == "session characteristics") continue;
+        const std::string_view wanted = each.begin_isolation == unspecified    ? level
+                                        : each.begin_isolation == serializable ? "SERIALIZABLE"
+                                        : each.begin_isolation == repeatable_read
+                                            ? "REPEATABLE READ"
+                                        : each.begin_uncommitted ? "READ UNCOMMITTED"
+                                                                 : "READ COMMITTED";
+        if (each.begin_deferrable || each.begin_not_deferrable ||
+            each.name == "transaction_deferrable" || (!level.empty() && wanted != level))
+            return std::nullopt;
+        level = wanted;
+        is_read_write |= each.begin_read_write;
     }
-    return {};
+    if (level.empty()) return is_read_write ? "SET TRANSACTION READ WRITE" : "";
+    return fmt::format("SET TRANSACTION ISOLATION LEVEL {}{}", level,
+                       is_read_write ? ", READ WRITE" : "");
 }
 
 /// Adds DISCARD SEQUENCES. `query` is the Query that follows it, or null.
 internal_messages& add_discard(internal_messages& out, const server_connection& server,
                                const routing::query_facts* query)
 {
-    if (const auto sql = query ? isolation_before(*query, server) : ""; !sql.empty()) out.run(sql);
+    const auto sql = query ? characteristics_for(server, *query).value_or("") : "";
+    if (!sql.empty()) out.run(sql);
     return out.run("DISCARD SEQUENCES");
 }
 
@@ -492,8 +496,7 @@ bool must_discard_sequences(session_state& session, server_connection& server,
                           (request.items.empty() || !request.is_pipeline) &&
                           !session.pinning.is_pinned();
     if (!checkout.sequences.note_use(server, use, is_alone)) return false;
-    if (server.status == 'T' && !use.reads_values && !tolerates_earlier_snapshot(*sent))
-        return false;
+    if (!use.reads_values && !characteristics_for(server, *sent)) return false;
     if (!server.residue.remove(residue::foreign_sequences)) return false;
     session.work().progress.has_sent_discard = true;
     return true;
@@ -507,9 +510,12 @@ bool reads_foreign_sequences(session_state& session, const server_connection& se
     return can_discard_before(session, server, [&](const routing::query_facts_ptr& text) {
         if (cannot_use_sequences(*text)) return false;
         const auto use = sequence_use_of(session, text);
-        // Outside a transaction block, the request would run even if DISCARD were canceled. In a
-        // failed one, there is no later chance for a Query with unknown effects.
-        return use.reads_values || (use.is_unknown && server.status == 'I') ||
+        // If the server refuses the characteristics, the client must get that error.
+        if (use.advances && !characteristics_for(server, *text).value_or("").empty()) return true;
+        // If DISCARD were canceled, the request would still run outside a transaction block, or
+        // after a ROLLBACK. In a failed transaction, there is no later chance for a Query with
+        // unknown effects.
+        return use.reads_values || (use.is_unknown && (server.status == 'I' || text->is_multi())) ||
                (use.advances && session.transaction.status() == 'E' && text->is_multi());
     });
 }
@@ -525,14 +531,6 @@ bool discard_sequences_before_request(session_state& session, server_connection&
     internal_messages out{session.worker(), server, consumer::sequence_reset};
     add_discard(out, server, request.items.empty() ? request.facts.get() : nullptr).sync().send();
     return true;
-}
-
-void discard_sequences_before_query(worker_context& worker, server_connection& server,
-                                    const routing::query_facts& text)
-{
-    if (const auto sql = isolation_before(text, server); !sql.empty())
-        internal_messages{worker, server, consumer::sequence_reset}.query(sql).send();
-    internal_messages{worker, server, consumer::sequence_reset}.query("DISCARD SEQUENCES").send();
 }
 
 void discard_sequences_in_request(worker_context& worker, server_connection& server,

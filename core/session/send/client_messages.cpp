@@ -537,7 +537,9 @@ void send_query(session_state& session, server_connection& server, const request
     const bool is_alone = !work.progress.has_embedded_query;
     if (is_alone && framing.is_whole && !work.request.is_plain_read() &&
         must_discard_sequences(session, server, work.request.facts))
-        discard_sequences_before_query(session.worker(), server, *work.request.facts);
+        internal_messages{session.worker(), server, consumer::sequence_reset}
+            .query("DISCARD SEQUENCES")
+            .send();
     note_query(session, server, bytes, framing.is_whole);
     if (is_alone && !server.statements.empty()) close_stale_names(session, server);
     const bool is_sent =

@@ -24,6 +24,7 @@ TEST_LIMIT = 180 + len(Framing) * COUNT  # seconds
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 ONE_LINK = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1}
 PRIMARY_PID = "SELECT pg_backend_pid() FROM place FOR UPDATE"
+HIDDEN_LASTVAL = "DO $$BEGIN EXECUTE reverse(')(lavtsal TCELES'); END$$"
 Case = tuple[int, Framing]  # a seed, and the framing of its script
 
 SETTINGS = ("work_mem", "DateStyle", "search_path", "extra_float_digits", "own.setting")
@@ -286,15 +287,29 @@ def test_no_indirect_call_reads_the_sequence_values_of_others(cluster):
         run = parse(sql) + bind() + execute() + SYNC
         cases += [(*failure, query(f"ROLLBACK; {sql}")), (*failure, rollback + run),
                   (*failure, rollback + query(sql)), (flushed + run,)]
-    for level in ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED"):
-        for sql in ("SELECT lastval()", "DO $$BEGIN EXECUTE 'SELECT last' || 'val()'; END$$"):
-            cases.append((query("BEGIN READ WRITE"), query(f"SET TRANSACTION ISOLATION LEVEL {level}; {sql}")))
+    level = "SET TRANSACTION ISOLATION LEVEL"
+    for start in (f"{level} SERIALIZABLE, READ WRITE", f"{level} REPEATABLE READ; {level} REPEATABLE READ",
+                  f"SET LOCAL work_mem = '5MB'; {level} SERIALIZABLE", f"{level} READ UNCOMMITTED",
+                  "SET transaction_isolation = 'read uncommitted'"):
+        for sql in ("SELECT lastval()", HIDDEN_LASTVAL):
+            cases.append((query("BEGIN READ WRITE"), query(f"{start}; {sql}")))
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
         for requests in cases * 2:  # the second time, the catalog has been read
             with gate.wire() as own, gate.wire() as other:
                 assert not other.query("SELECT nextval('s')").error
                 answers = [own.ask(each) for each in requests]
                 assert (answers[-1].error or {}).get("C") == "55000", requests
+
+
+def test_a_late_isolation_level_is_refused_as_usual_beside_the_sequence_values_of_others(cluster):
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
+        for earlier in ("SELECT name FROM place FOR UPDATE", "SAVEPOINT a"):
+            with gate.wire() as own, gate.wire() as other:
+                assert not other.query("SELECT nextval('s')").error
+                own.query("BEGIN READ WRITE")
+                own.query(earlier)
+                answer = own.query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SELECT nextval('s')")
+                assert answer.error["C"] == "25001", earlier
 
 
 class FailingDiscard(Relay):
@@ -305,13 +320,14 @@ class FailingDiscard(Relay):
 
 
 def test_unknown_code_does_not_run_unless_the_sequence_values_of_others_are_discarded(cluster):
-    sql = "DO $$BEGIN EXECUTE 'SELECT last' || 'val()'; END$$"
+    sql = HIDDEN_LASTVAL
     with FailingDiscard(target=cluster.primary.port) as relay, \
             Gate(cluster, **ONE_LINK, weights=(1, 0), backend_port0=relay.port) as gate:
-        for request in (wire.function_call(2559), query(sql), parse(sql) + bind() + execute() + SYNC):
+        for requests in ([wire.function_call(2559)], [query(sql)], [parse(sql) + bind() + execute() + SYNC],
+                         [query("BEGIN READ WRITE"), query(f"ROLLBACK; {sql}")]):
             with gate.wire() as own, gate.wire() as other:
                 other.query("BEGIN; SELECT nextval('s'); COMMIT")
-                assert own.ask(request).error, request
+                assert [own.ask(each) for each in requests][-1].error, requests
             with gate.wire() as client:
                 client.query("DISCARD ALL")
 
