@@ -274,7 +274,7 @@ query_facts_ptr fact_cache::find_batch(std::string_view sql,
         is_mixed |= known->facts->first().kind == statement_kind::call;
         if (ignores_data(*known->facts, text)) {
             if (auto& shared = known->facts->first().fingerprint; shared == 0)
-                shared = fingerprint(is_mostly_data(text, key) ? key : text, sql.size());
+                shared = fingerprint(is_mostly_data(text, key) ? key : text, 0);
         } else if (lacks_data) {
             is_mixed = true;
             if (!with_data_.make(text, omission::comments)) return nullptr;

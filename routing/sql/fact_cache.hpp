@@ -40,9 +40,9 @@ struct analyzed_text {
 /// has a cache, which only its thread uses.
 ///
 /// The answers do not depend on what was asked before. They are those of analyzer::analyze(),
-/// with three exceptions. Data and comments do not count against its limits. A list of constants
-/// where the grammar wants one constant or row is left for the server to reject. A batch may lack
-/// the positions of its statements (statement_locator).
+/// with three exceptions. Data and comments do not count against its limits. Some errors in the
+/// data, such as an invalid escape, are left for the server to report. A batch may lack the
+/// positions of its statements (statement_locator).
 class fact_cache {
 public:
     /// `seed` should be random for each process: clients choose the texts that are hashed.

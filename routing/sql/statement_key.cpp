@@ -13,18 +13,14 @@ namespace pgtorii::routing {
 
 namespace {
 
-/// Returns true if the analysis of a query treats a string with this value specially.
-bool affects_analysis(std::string_view value)
+/// Removes the blanks and the emptied comments at the end of a part of a key.
+std::string_view without_trailing_space(std::string_view key)
 {
-    constexpr std::string_view temp_schema = "pg_temp";  // the shortest of them
-    return value.size() >= temp_schema.size() &&
-           (value.starts_with(temp_schema) || is_server_setting(value));
-}
-
-/// A vertical tab is a blank only from PostgreSQL 16 on, so a key keeps it.
-bool is_droppable_blank(char c)
-{
-    return is_blank(c) && c != '\v';
+    for (;;) {
+        while (!key.empty() && is_blank(key.back())) key.remove_suffix(1);
+        if (!key.ends_with("--") && !key.ends_with("/**/")) return key;
+        key.remove_suffix(key.back() == '-' ? 2 : 4);
+    }
 }
 
 }  // namespace
@@ -52,7 +48,7 @@ private:
     static constexpr auto none = std::string_view::npos;
     static constexpr std::size_t semicolon_count_max = 10'000;
 
-    enum class list_kind : std::uint8_t { not_a_list, in, array, values };
+    enum class list_kind : std::uint8_t { not_a_list, in, array, array_rows, values };
 
     struct constant {
         std::size_t end = none;        ///< None: it is malformed.
@@ -135,16 +131,19 @@ private:
 
     constant string_at(std::size_t start, bool has_escapes) const
     {
-        // Other escapes may be invalid, or spell a value that affects the analysis.
+        // The analysis looks for some settings in current_setting(). Other escapes may spell one.
         constexpr std::string_view harmless_escapes = "\\'\"bfnrt";
-        bool is_data = true;
+        constexpr std::size_t spelling_bytes_max = 300;
+        bool is_legible = true;
         auto at = find_quote(sql_, start + 1, '\'', has_escapes);
         for (; at != none; at = find_quote(sql_, at + 2, '\'', has_escapes)) {
             if (sql_[at] == '\'' && byte_at(at + 1) != '\'') break;
-            is_data = is_data && harmless_escapes.contains(byte_at(at + 1));
+            is_legible = is_legible && harmless_escapes.contains(byte_at(at + 1));
         }
         if (at == none) return {};
-        is_data = is_data && !affects_analysis(sql_.substr(start + 1, at - start - 1));
+        const auto value = sql_.substr(start + 1, at - start - 1);
+        const bool is_data =
+            is_legible ? !is_server_setting(value) : value.size() > spelling_bytes_max;
         return {at + 1, is_data ? "''" : ""};
     }
 
@@ -159,10 +158,11 @@ private:
         const auto end = closing + tag.size();
         // The dollar sign would pass for a part of that word, or of the string's prefix.
         if (is_word_part(byte_at(end)) || byte_at(end) == '\'') return {};
-        return {end, affects_analysis(sql_.substr(tag_end, closing - tag_end)) ? "" : "$$$$"};
+        return {end, is_server_setting(sql_.substr(tag_end, closing - tag_end)) ? "" : "$$$$"};
     }
 
     /// Returns the end of the unsigned constant or parameter with which an item begins, or none.
+    /// As an item, it cannot be the argument of current_setting().
     std::size_t end_of_value(std::size_t start) const
     {
         const char first = byte_at(start);
@@ -180,7 +180,7 @@ private:
                                                      equals_ignoring_case(word, "false")) {
             return start + word.size();
         }
-        return found.replacement.empty() ? none : found.end;
+        return found.end;
     }
 
     bool take_constant(const constant& found)
@@ -245,30 +245,36 @@ private:
     /// cannot follow the bracket, or the items are the arguments of a function.
     list_kind list_at_bracket() const
     {
-        auto end = at_;
-        while (end > copied_ && is_blank(sql_[end - 1])) --end;
-        auto start = end;
-        while (start > copied_ && is_word_part(sql_[start - 1])) --start;
-        const auto word = sql_.substr(start, end - start);
+        auto before = without_trailing_space(sql_.substr(copied_, at_ - copied_));
+        if (before.empty()) before = without_trailing_space(key_);
+        auto start = before.size();
+        while (start > 0 && is_word_part(before[start - 1])) --start;
+        const auto word = before.substr(start);
         if (sql_[at_] == '[') {
-            if (!equals_ignoring_case(word, "array")) return list_kind::not_a_list;
+            const bool is_row = before.ends_with('[');
+            if (!is_row && !equals_ignoring_case(word, "array")) return list_kind::not_a_list;
             const char first = byte_at(skip_blanks_and_comments(at_ + 1));
-            return first == '[' || first == ']' ? list_kind::not_a_list : list_kind::array;
+            if (first == '[' || first == ']') return list_kind::not_a_list;
+            return is_row ? list_kind::array_rows : list_kind::array;
         }
         if (equals_ignoring_case(word, "in"))
             return begins_query(at_ + 1) ? list_kind::not_a_list : list_kind::in;
-        return equals_ignoring_case(word, "values") ? list_kind::values : list_kind::not_a_list;
+        if (!equals_ignoring_case(word, "values")) return list_kind::not_a_list;
+        // What follows the function s.values() is no further row.
+        before = without_trailing_space(before.substr(0, start));
+        if (before.empty()) before = without_trailing_space(key_);
+        return before.ends_with('.') ? list_kind::not_a_list : list_kind::values;
     }
 
     /// Takes an item up to the comma or bracket after it, and leaves it in the key unless it is a
     /// constant, or equal to one of `kept`.
     bool take_item(std::span<item_span> kept, std::size_t& kept_count)
     {
-        at_ = skip<is_droppable_blank>(at_);
+        at_ = skip_blanks_and_comments(at_);
         // The grammar folds a sign into its number, except in -1::int.
         const bool has_sign = byte_at(at_) == '-' && is_digit(byte_at(at_ + 1));
         const auto value_end = end_of_value(at_ + (has_sign ? 1U : 0U));
-        const auto next = value_end == none ? none : skip<is_droppable_blank>(value_end);
+        const auto next = value_end == none ? none : skip_blanks_and_comments(value_end);
         if (const char c = byte_at(next); c == ',' || c == ')' || c == ']') {
             at_ = next;
             return true;
@@ -282,8 +288,7 @@ private:
         copied_ = at_;
         if (!take_tokens<true>()) return false;
         copy();
-        while (is_droppable_blank(key_.back())) key_.pop_back();
-        if (key_.ends_with("--")) key_ += '\n';
+        key_.resize(without_trailing_space(key_).size());
         const std::string_view all{key_};
         const auto is_repeated = [&](const item_span& each) {
             return all.substr(each.start, each.length) == all.substr(start);
@@ -295,13 +300,13 @@ private:
         return true;
     }
 
-    /// Steps from the end of a row of VALUES into the next row, if there is one.
-    bool enter_next_row()
+    /// Steps from the end of a row into the next one, if there is one.
+    bool enter_next_row(char opening)
     {
-        const auto comma = skip<is_droppable_blank>(at_ + 1);
+        const auto comma = skip_blanks_and_comments(at_ + 1);
         if (byte_at(comma) != ',') return false;
-        const auto bracket = skip<is_droppable_blank>(comma + 1);
-        if (byte_at(bracket) != '(') return false;
+        const auto bracket = skip_blanks_and_comments(comma + 1);
+        if (byte_at(bracket) != opening) return false;
         at_ = bracket + 1;
         return true;
     }
@@ -311,17 +316,18 @@ private:
         constexpr int depth_max = 32;
         if (++depth_ > depth_max) return false;
         ++owner_.omitted_count_;
-        ++at_;
+        const char opening = sql_[at_++];
+        const bool has_rows = kind == list_kind::values || kind == list_kind::array_rows;
         replace(at_, "0");
-        std::array<item_span, 32> kept;  // NOLINT(*-member-init): only kept_count of them are read
+        std::array<item_span, 256> kept;  // NOLINT(*-member-init): only kept_count of them are read
         std::size_t kept_count = 0;
         for (;;) {
             if (!take_item(kept, kept_count)) return false;
             if (byte_at(at_) == ',')
                 ++at_;
-            else if (byte_at(at_) != (kind == list_kind::array ? ']' : ')'))
+            else if (byte_at(at_) != (opening == '[' ? ']' : ')'))
                 return false;
-            else if (kind != list_kind::values || !enter_next_row())
+            else if (!has_rows || !enter_next_row(opening))
                 break;
         }
         --depth_;

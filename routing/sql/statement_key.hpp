@@ -19,7 +19,7 @@ enum class omission : std::uint8_t { comments, comments_and_data };
 /// kind: 0, 0.0, '', $$$$ or $1. The items of IN (...), of ARRAY[...] and of all rows of a VALUES
 /// become a 0, followed by the distinct items that are not constants. Where the grammar does not
 /// accept that, as in float(0), the key has a syntax error, and the caller must keep the data.
-/// Strings that the analysis of a query looks at stay as they are.
+/// A string stays as it is if it may name a setting that differs between servers.
 ///
 /// Assumes standard_conforming_strings = on, and multibyte characters without ASCII bytes. Takes
 /// linear time.

@@ -27,8 +27,7 @@ bool ignores_constants(const statement_facts& facts)
     case sk::merge:
     case sk::execute:
     case sk::declare_cursor:
-    case sk::cursor:
-    case sk::notify: return !facts.effects_unknown && !facts.has_into && !facts.calls_set_config;
+        return !facts.effects_unknown && !facts.has_into && !facts.calls_set_config;
     default: return false;
     }
 }

@@ -25,6 +25,9 @@ inline std::string dump(const statement_facts& facts)
     add(facts.creates_temp);
     add(facts.drops_at_commit);
     add(facts.calls_set_config);
+    add(facts.only_defines_settings);
+    add(facts.has_resolved_names);
+    add(facts.is_from_current);
     add(facts.uses_defaults);
     add(facts.keeps_custom_setting);
     add(facts.takes_advisory_lock);
@@ -76,6 +79,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.text_offset);
     add(facts.text_length);
     all += facts.name + "|" + facts.value;
+    for (const auto& each : facts.dotted_names) all += "|q " + each.second;
     for (const auto& name : facts.relations) all += "|r " + name;
     for (const auto& name : facts.functions) all += "|f " + name;
     for (const auto& name : facts.operators) all += "|o " + name;

@@ -29,13 +29,15 @@ TEST_CASE("A key is the text with the same constant for all of a kind")
              {"a1, a$1, \"1 '\", \"\xC3\xA4\"\"2\"", "a1, a$1, \"1 '\", \"\xC3\xA4\"\"2\""},
              {"B'1', X'1', U&'a'", "B'1', X'1', U&'a'"},
              {"'a' -- c\n'b', E'a'\n'\\', 1'", "'a' --\n'b', E'a'\n'\\', 1'"},
-             {"'pg_temp_3', 'IN_HOT_STANDBY'", "'pg_temp_3', 'IN_HOT_STANDBY'"},
+             {"'IN_HOT_STANDBY', a IN (E'\\x41')", "'IN_HOT_STANDBY', a IN (0)"},
+             {"VALUES -- a\n(1 /* b */), -- c\n(f() -- d\n)", "VALUES --\n(0,f())"},
+             {"s.values(1), (2), s./**/values(3), (4)", "s.values(0), (0), s./**/values(0), (0)"},
              {"1-/* /* ' */ */2/3 -- '", "0-/**/0/0 --"},
              {"a IN (1, -2.5, 'x', $3, NULL)", "a IN (0)"},
              {"a in(1::d, f(2), NULL::d , f(3), -1::d)", "a in(0,0::d,f(0),-0::d)"},
              {"a IN ( (SELECT 1, 2))", "a IN ( (SELECT 0, 0))"},
              {"VALUES (1, now()), (DEFAULT, now()) , (true, 2)", "VALUES (0,now(),DEFAULT)"},
-             {"ARRAY[1, ARRAY[2, 3]], ARRAY[], ARRAY[[4]]",
+             {"ARRAY[1, ARRAY[2, 3]], ARRAY[], ARRAY[[4, 5], [6, 7]]",
               "ARRAY[0,ARRAY[0]], ARRAY[], ARRAY[[0]]"},
              {"pin(1, 2), \"in\"(1, 2), f -- in\n(1, 2)",
               "pin(0, 0), \"in\"(0, 0), f --\n(0, 0)"}}) {
@@ -66,6 +68,7 @@ TEST_CASE("Data does not lengthen a key, and nesting is bounded")
     for (int i = 0; i < 10'000; ++i)
         rows += i % 2 == 0 ? ", (-5, NULL, now())" : ", (1.5, E'\\';', now())";
     CHECK(key_of("INSERT INTO t VALUES " + rows + ";") == "INSERT INTO t VALUES (0,now());");
+    CHECK(key_of("E'\\001" + std::string(2000, 'a') + "'") == "E''");
     CHECK(key_of(std::string(1001, 'a')) == "refused");
     std::string nested;
     for (int i = 0; i < 100; ++i) nested = "in(" + nested + ")";

@@ -212,7 +212,8 @@ TEST_CASE("Generated batches with long lists have the facts of their whole text"
          "INSERT INTO t VALUES (1, now()), (@), (NULL)", "UPDATE s.t SET a = ARRAY[@]",
          "WITH d AS (DELETE FROM u) SELECT coalesce(@)",
          "SELECT a NOT IN (SELECT @, x, 1 FROM y, x)",
-         "SELECT FROM t AS values (a), (SELECT @, x, 1 FROM y, x, z) s", "BEGIN /*@*/",
+         "SELECT FROM t AS values (a), (SELECT @, x, 1 FROM y, x, z) s",
+         "SELECT s.values(@), (t.*) FROM t", "SELECT ARRAY[[1, 2], [@]]", "BEGIN /*@*/",
          "SELECT @ INTO n", "SET a.b = 1 /*@*/", "CALL p(ARRAY[@])"});
     constexpr auto items = std::to_array({"1",
                                           "22 ",
