@@ -3,9 +3,9 @@
 psql and a driver would keep whole results in memory and use more CPU time than the proxy between.
 """
 
-import socket
 import ssl
 
+import servers
 import wire
 
 READY = wire.message(b"Z", b"I")[:5]  # the transaction state follows
@@ -20,20 +20,37 @@ class ServerError(Exception):
     """An ErrorResponse: its text."""
 
 
-class Client:
-    """One session as user postgres, without a password."""
+def require_success(answer: wire.Answer) -> None:
+    """Raises ServerError unless the answer is complete and has no error."""
+    if answer.error:
+        raise ServerError(answer.error["M"])
+    if not answer.kinds.endswith("Z"):
+        raise ServerError("the connection was closed")
 
-    def __init__(self, port: int, database: str, timeout: float = 60, by_tls: bool = False):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+def log_in(port: int, database: str, by_tls: bool, by_scram: bool,
+           parameters: dict[str, str] | None = None) -> wire.Wire:
+    """Returns a session of user postgres, or with `by_scram` of the user who has a password."""
+    client = wire.Wire(port)
+    try:
         if by_tls:
-            self.socket.sendall(wire.SSL_REQUEST)
-            answer = self.socket.recv(1)
-            if answer != b"S":
+            if (answer := client.send(wire.SSL_REQUEST).read_bytes(1)) != b"S":
                 raise ServerError(f"no TLS: the answer is {answer!r}")
-            self.socket = TLS.wrap_socket(self.socket)
-        self.socket.sendall(wire.start_up(user="postgres", database=database))
-        self._until_ready()
+            client.socket = TLS.wrap_socket(client.socket)
+        require_success(client.prove(servers.SCRAM_PASSWORD, user=servers.SCRAM_USER if by_scram else "postgres",
+                                     database=database, **parameters or {}))
+    except BaseException:
+        client.abort()
+        raise
+    return client
+
+
+class Client:
+    """One session that discards its results."""
+
+    def __init__(self, port: int, database: str, by_tls: bool = False, by_scram: bool = False):
+        self.socket = log_in(port, database, by_tls, by_scram).socket
+        self.socket.settimeout(60)
 
     def close(self) -> None:
         try:

@@ -9,10 +9,11 @@ from dataclasses import dataclass
 from html import escape
 from typing import Any
 
-from targets import KINDS, REFERENCE, TRANSACTION_REFERENCE, Kind
-from workloads import Row, Workload
+from light_loads import NoClients
+from targets import KINDS, REFERENCE, REFERENCES, SECURE_REFERENCE, Kind
+from workloads import Idle, Row, Workload
 
-REFERENCES = {kind.key: kind.reference for kind in KINDS}
+KINDS_BY_KEY = {kind.key: kind for kind in KINDS}
 
 
 def _student_t(degrees: int) -> float:
@@ -57,8 +58,10 @@ class Results:
     def reference(self, workload: str, target: str) -> str:
         """The row that a target's ratios are to: where its own can't run the workload, PgBouncer's
         in session mode."""
-        own = REFERENCES[target]
-        return own if (workload, own) in self.samples else REFERENCE
+        kind = KINDS_BY_KEY[target]
+        if (workload, kind.reference) in self.samples:
+            return kind.reference
+        return SECURE_REFERENCE if kind.is_secure else REFERENCE
 
     def _log_ratios(self, workload: str, target: str, measure: str) -> list[float]:
         """Pairs each run with the reference's run of the same round, so that drift cancels."""
@@ -143,8 +146,10 @@ class Column:
         return _amount(None if median is None else median / self.divisor)
 
 
-SERVER_COLUMNS = (Column("server statements/tx", "statements", decimals=2),
-                  Column("new connections/tx", "connections", decimals=4))
+COUNT_COLUMNS = (Column("parsed/{unit}", "parsed", decimals=3),
+                 Column("server statements/{unit}", "statements", decimals=2),
+                 Column("on the primary", "primary_statements", decimals=2),
+                 Column("new connections/{unit}", "connections", decimals=4))
 WORK_COLUMNS = (
     Column("{unit}/s", "rate"), Column("rate", "rate", True),
     Column("latency ms", "latency_ms"),
@@ -152,7 +157,7 @@ WORK_COLUMNS = (
     Column("max ms", "max_ms"), Column("worst client ms", "worst_client_ms"),
     Column("CPU µs/{unit}", "cpu_us"), Column("CPU", "cpu_us", True),
     Column("server µs/{unit}", "server_cpu_us"), Column("server CPU", "server_cpu_us", True),
-    *SERVER_COLUMNS,
+    *COUNT_COLUMNS,
     Column("instructions/{unit}", "instructions"), Column("instr.", "instructions", True),
     Column("wake-ups/{unit}", "wake_ups"),
     Column("calls/{unit}", "calls"), Column("calls", "calls", True),
@@ -162,8 +167,12 @@ IDLE_COLUMNS = (
     Column("CPU µs/s", "quiet_cpu_us"), Column("with one client", "quiet_cpu_us_alone"),
     Column("wake-ups/s", "quiet_wake_ups"), Column("with one client", "quiet_wake_ups_alone"),
 )
+NO_CLIENTS_COLUMNS = (
+    Column("primary logins/s", "primary_logins"), Column("standby logins/s", "standby_logins"),
+    Column("CPU µs/s", "cpu_us"), Column("server µs/s", "server_cpu_us"), Column("wake-ups/s", "wake_ups"),
+)
 SUMMARY_COLUMNS = (*(column for column in WORK_COLUMNS if column.is_ratio),
-                   *(column for column in IDLE_COLUMNS if column.is_ratio), *SERVER_COLUMNS)
+                   *(column for column in IDLE_COLUMNS if column.is_ratio), *COUNT_COLUMNS)
 
 
 def _row(results: Results, columns: tuple[Column, ...], workload: Row, kind: Kind) -> list[str]:
@@ -177,16 +186,17 @@ def _row(results: Results, columns: tuple[Column, ...], workload: Row, kind: Kin
 
 
 def summary(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
-    """A Markdown table of ratios and server counts, for the targets with one thread."""
-    rows = [["target", "workload", *(column.title for column in SUMMARY_COLUMNS)]]
+    """A Markdown table of ratios and counts, for the secure targets and those with one thread."""
+    rows = [["target", "workload", *(column.title.format(unit="tx") for column in SUMMARY_COLUMNS)]]
+    workloads = [workload for workload in workloads if not isinstance(workload, NoClients)]
     for kind in kinds:
-        if kind.is_one_thread and kind.reference != kind.key:
+        if (kind.is_secure or kind.is_one_thread) and kind.reference != kind.key:
             rows += [[kind.title, workload.key,
                       *(column.cell(results, (workload.key, kind.key))
                         for column in SUMMARY_COLUMNS)]
                      for workload in workloads if (workload.key, kind.key) in results.samples
                      and (workload.key, kind.key) not in results.failures]
-    title = "### summary: ratios to PgBouncer in the same pool mode; of resolve_commits, to pgtorii without it"
+    title = "### summary: the tables above name the baseline of each ratio"
     return "\n".join([title, "", *markdown(rows)]) if len(rows) > 1 else ""
 
 
@@ -200,7 +210,8 @@ def table(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
             continue
         lines += ["", f"### {workload.key}: {workload.title}", ""]
         unit = getattr(workload, "unit", None)
-        columns = WORK_COLUMNS if unit else IDLE_COLUMNS
+        columns = (IDLE_COLUMNS if isinstance(workload, Idle) else
+                   NO_CLIENTS_COLUMNS if isinstance(workload, NoClients) else WORK_COLUMNS)
         short = "tx" if unit == "transaction" else unit
         rows = [["target", "ratios to",
                  *(column.title.format(unit=short) for column in columns), CALLS_TITLE]]
@@ -240,7 +251,8 @@ COLOURS = ("#9aa5b1", "#5b8def", "#8fb3f5", "#e0a458", "#2f9e6e", "#7fcfab")
 
 def plot(results: Results, workloads: list[Workload], kinds: list[Kind]) -> str:
     """An SVG picture: CPU time of each target as a ratio to PgBouncer, a bar for each."""
-    kinds = [kind for kind in kinds if kind.reference in (REFERENCE, TRANSACTION_REFERENCE)]
+    kinds = [kind for kind in kinds if kind.reference in REFERENCES]
+    workloads = [workload for workload in workloads if not isinstance(workload, NoClients)]
     y = 30
     title = "CPU time of the proxy, PgBouncer in the same pool mode = 1"
     shapes = [f'<text x="10" y="18" class="title">{title}</text>']

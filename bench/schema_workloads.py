@@ -1,6 +1,5 @@
 """The workloads of `bench/run --server-load`, and their schemas."""
 
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -9,17 +8,17 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 import bulk_client
+import harness
 import servers
 import workloads
-
-SCHEMAS = Path(__file__).resolve().parent / "schemas"
+from statement_scripts import INSERT_BATCH
 
 Run = Callable[[int], tuple[float, float]]  # runs for some seconds; returns the transactions and the time they took
 
 
 @dataclass(frozen=True)
 class Scale:
-    """The size of an installation. The files in SCHEMAS get the fields as psql variables."""
+    """The size of an installation. The files in schemas/ get the fields as psql variables."""
 
     tenants: int  # schemas of ten tables each
     partitions: int
@@ -31,13 +30,9 @@ SMALL = Scale(tenants=100, partitions=1000, databases=20, workers=2)
 LARGE = Scale(tenants=1000, partitions=10_000, databases=200, workers=8)
 
 
-def load(port: int, file: str, scale: Scale) -> None:
-    """Runs a file of SCHEMAS on a server."""
-    done = subprocess.run(["psql", "-Xq", "-h", "127.0.0.1", "-p", str(port), "-U", "postgres", "-vON_ERROR_STOP=1",
-                           *(f"-v{name}={value}" for name, value in asdict(scale).items()),
-                           "-f", str(SCHEMAS / file), servers.DATABASE], capture_output=True, text=True)
-    if done.returncode:
-        raise RuntimeError(done.stderr)
+def load(cluster: harness.Cluster, file: str, scale: Scale) -> None:
+    """Runs a file of schemas/ on the primary."""
+    servers.load(cluster, servers.SCHEMAS / file, asdict(scale))
 
 
 @dataclass(frozen=True)
@@ -49,7 +44,7 @@ class PgbenchMix:
     clients: int = 8
     links: int = 32  # server connections in the pool
     prepares: bool = False
-    schema: str | None = None  # a file in SCHEMAS to load after application.sql
+    schema: str | None = None  # a file in schemas/ to load after application.sql
 
     @contextmanager
     def client(self, port: int, scale: Scale, can_prepare: bool) -> Iterator[Run]:
@@ -116,8 +111,6 @@ SELECT count(*) FROM staged JOIN items USING (id);
 COMMIT;"""
 LONG_STATEMENT_SCRIPT = f"""SELECT count(*) FROM items WHERE id IN ({",".join(map(str, range(1_000_000, 1_009_001)))});
 SELECT name FROM items WHERE id = 1;"""
-INSERT_BATCH_SCRIPT = "\\set k random(1, 1000000000)\n" + " \\;\n".join(
-    ["INSERT INTO audit (id) VALUES (:k)"] * 100) + ";"
 DDL_SCRIPT = "CREATE TABLE scratch_:client_id (i int);\nDROP TABLE scratch_:client_id;"
 
 Workload = PgbenchMix | ClientPerDatabase
@@ -130,7 +123,7 @@ WORKLOADS: tuple[Workload, ...] = (
     PgbenchMix("tenants", {TENANT_SCRIPT: 1}),
     PgbenchMix("long-statement", {LONG_STATEMENT_SCRIPT: 1}, clients=1),
     PgbenchMix("temp-function", {PICK_RANDOM_ITEM + "SELECT report(:k);": 1}, clients=4),
-    PgbenchMix("batch", {INSERT_BATCH_SCRIPT: 1}, clients=1),
+    PgbenchMix("batch", {INSERT_BATCH: 1}, clients=1),
     PgbenchMix("dynamic", {PICK_RANDOM_ITEM + "SELECT get_dynamic(:k);": 1}, clients=1),
     PgbenchMix("ddl", {READ_SCRIPT: 1000, DDL_SCRIPT: 1}),
     # These come last, so that their schemas do not affect the others.

@@ -1,4 +1,4 @@
-"""Counts at the servers the statements and new connections in the benchmark's database."""
+"""Counts statements and new connections at the servers."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,10 +14,11 @@ TOTALS_QUERY = ("SELECT (SELECT coalesce(sum(calls), 0)::bigint FROM pg_stat_sta
 
 @dataclass(frozen=True)
 class Counts:
-    """The sums over all servers, so far or between two moments."""
+    """The sums over all servers for the benchmark's database, so far or between two moments."""
 
     statements: int
     connections: int
+    primary_statements: int
 
     @classmethod
     def of(cls, cluster: harness.Cluster) -> "Counts":
@@ -26,10 +27,17 @@ class Counts:
         for server in cluster.servers:
             with server.session() as session:
                 rows += session.rows(TOTALS_QUERY)
-        return cls(sum(row[0] for row in rows), sum(row[1] for row in rows))
+        return cls(sum(row[0] for row in rows), sum(row[1] for row in rows), rows[0][0])
 
     def __sub__(self, earlier: "Counts") -> "Counts":
-        return Counts(self.statements - earlier.statements, self.connections - earlier.connections)
+        return Counts(self.statements - earlier.statements, self.connections - earlier.connections,
+                      self.primary_statements - earlier.primary_statements)
+
+
+def logins(cluster: harness.Cluster) -> list[int]:
+    """Returns the sessions so far of each server, in all databases but the one through which it reads them."""
+    return [server.one("SELECT sum(sessions)::bigint FROM pg_stat_database WHERE datname <> current_database()",
+                       dbname="template1") for server in cluster.servers]
 
 
 @contextmanager
@@ -54,7 +62,7 @@ def verify(cluster: harness.Cluster) -> None:
             client.query("DISCARD ALL")
             client.close()
         found = Counts.of(cluster) - before
-        expected = Counts(statements * len(cluster.servers), len(cluster.servers))
+        expected = Counts(statements * len(cluster.servers), len(cluster.servers), statements)
         if found != expected:
             raise RuntimeError(f"the servers report {found} instead of {expected}")
 

@@ -113,7 +113,7 @@ def measure(workload: Workload, clusters: list[harness.Cluster], options: argpar
     ours = MeasuredProxy(targets.with_many_pools(options.workers), clusters[1])
     for cluster in clusters:
         for file in filter(None, (workload.schema, "vacuum.sql")):
-            schema_workloads.load(cluster.primary.port, file, options.scale)
+            schema_workloads.load(cluster, file, options.scale)
     time_rounds([theirs, ours], workload, options)
     for side in (theirs, ours):
         side.round_trips = count_round_trips(side, workload, options)
@@ -158,7 +158,7 @@ def main() -> int:
             say("starting PostgreSQL")
             clusters = [stack.enter_context(servers.make_cluster(scale=5, standbys=0)) for _ in range(2)]
             for cluster in clusters:
-                schema_workloads.load(cluster.primary.port, "application.sql", options.scale)
+                schema_workloads.load(cluster, "application.sql", options.scale)
             for workload in options.work:
                 say(workload.key)
                 try:

@@ -1,14 +1,17 @@
 """What is measured: a row for each program in front of the servers, and how it is configured.
 
-All of them log errors only, and trust loopback but for one user.
+The secure targets have TLS and SCRAM towards clients and servers, like an installation from `pgtorii init`. The plain
+ones log errors only, trust loopback but for one user, and have no TLS towards the servers.
 """
 
 import functools
+import http.client
 import re
 import shutil
 import signal
 import subprocess
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -35,11 +38,17 @@ class Site:
     size: Size
     program: Path | None  # pgtorii's
     pgbouncer: Path
+    cluster: harness.Cluster
+    rest_port: int  # pgtorii's
 
 
 PGBOUNCER = Path(shutil.which("pgbouncer", path="/usr/sbin:/usr/bin") or "pgbouncer")
+PARSED_METRIC = "pgtorii_parsed_statements_total"
 REFERENCE = "pgbouncer"
 TRANSACTION_REFERENCE = "pgbouncer-transaction"
+SECURE_REFERENCE = "pgbouncer-secure"
+SECURE_TRANSACTION_REFERENCE = "pgbouncer-secure-transaction"
+REFERENCES = (REFERENCE, TRANSACTION_REFERENCE, SECURE_REFERENCE, SECURE_TRANSACTION_REFERENCE)
 
 
 @dataclass(frozen=True)
@@ -58,9 +67,16 @@ class Kind:
     only: tuple[str, ...] = ()  # empty: all others
 
     @property
-    def uses_standby(self) -> bool:
-        """Whether it balances reads over two servers."""
-        return self.key.startswith(("pgpool", "pgtorii")) and "one-server" not in self.key
+    def is_secure(self) -> bool:
+        """Whether it needs secure servers, and clients with TLS and a password."""
+        return self.reference in (SECURE_REFERENCE, SECURE_TRANSACTION_REFERENCE)
+
+    @property
+    def standbys(self) -> int:
+        """How many standbys it needs."""
+        if self.is_secure:
+            return 2
+        return int(self.key.startswith(("pgpool", "pgtorii")) and "one-server" not in self.key)
 
 
 @functools.cache
@@ -85,7 +101,7 @@ def _hba_file(site: Site) -> Path:
     return path
 
 
-def _pgbouncer(site: Site, pool_mode: str) -> list[str]:
+def _pgbouncer(site: Site, pool_mode: str, is_secure: bool = False) -> list[str]:
     (site.directory / "users.txt").write_text(
         f'"postgres" ""\n"{servers.COLD_USER}" ""\n"{servers.SCRAM_USER}" "{servers.scram_verifier()}"\n')
     config = site.directory / "pgbouncer.ini"
@@ -107,8 +123,10 @@ pool_mode = {pool_mode}
 max_client_conn = {site.size.clients + 100}
 default_pool_size = {site.size.links}
 so_reuseport = 0
+ignore_startup_parameters = extra_float_digits
 {"max_prepared_statements = 200" if pools_prepared_statements(site.pgbouncer) else ""}
-client_tls_sslmode = allow
+server_tls_sslmode = {"require" if is_secure else "disable"}
+client_tls_sslmode = {"require" if is_secure else "allow"}
 client_tls_cert_file = {servers.certificate().certificate}
 client_tls_key_file = {servers.certificate().key}
 """)
@@ -166,7 +184,7 @@ def _pgpool(site: Site, more: str = "") -> list[str]:
 
 def _pgtorii(site: Site, workers: int, pool_mode: str = "session", more: str = "") -> list[str]:
     (site.directory / "pgpool.conf").write_text(
-        _pgpool_conf(site) + more + f"pool_mode = {pool_mode}\n" +
+        _pgpool_conf(site) + f"rest_port = {site.rest_port}\n" + more + f"pool_mode = {pool_mode}\n" +
         (f"worker_threads = {workers}\n" if workers else ""))
     return [str(site.program), *_options(site, servers.scram_verifier())]
 
@@ -176,9 +194,63 @@ def _pgtorii_alone(site: Site, pool_mode: str = "session", more: str = "") -> li
     return _pgtorii(replace(site, server_ports=site.server_ports[:1]), 1, pool_mode, more)
 
 
+def run_init(program: Path, cluster: harness.Cluster, port: int) -> Path:
+    """Runs `pgtorii init`, and returns the directory of the configuration that it has written."""
+    files, log = harness.make_directory(), harness.make_directory() / "log"
+    command = [program, "init", "--apply", "-D", files, "-p", str(port),
+               f"host=127.0.0.1 port={cluster.primary.port} user=postgres dbname=postgres"]
+    if harness.wait_for_end(harness.start_process(command, log, as_owner=True)):
+        raise RuntimeError(f"pgtorii init failed:\n{log.read_text()}")
+    cluster.wait_for_replay()
+    return files
+
+
+@functools.cache
+def _init_files(program: Path, cluster: harness.Cluster) -> Path:
+    """Runs `pgtorii init` once for a cluster: a second run would not know the password of its role."""
+    return run_init(program, cluster, harness.hold_port())
+
+
+def _with_files(site: Site, files: Path, more: str) -> list[str]:
+    """pgtorii with a copy of the files of `pgtorii init`, and with its own ports and paths."""
+    subprocess.run(["cp", "-a", f"{files}/.", site.directory], check=True)
+    conf = site.directory / "pgpool.conf"
+    conf.write_text(conf.read_text() + f"""\
+port = {site.port}
+pcp_port = {harness.hold_port()}
+rest_port = {site.rest_port}
+work_dir = '{site.directory}'
+pid_file_name = '{site.directory}/pid'
+unix_socket_directories = '{site.directory}'
+pcp_socket_dir = '{site.directory}'
+{more}""")
+    return [str(site.program), "-n", "-f", str(conf)]
+
+
+def _pgtorii_init(site: Site, more: str = "") -> list[str]:
+    """The pool has the size of PgBouncer's."""
+    assert site.program
+    return _with_files(site, _init_files(site.program, site.cluster), f"num_init_children = {site.size.links}\n{more}")
+
+
+NO_TLS = ("return",)  # their clients have neither TLS nor SCRAM
 CACHED = ("new-texts", "one-text", "many-texts")
 
 KINDS = (
+    Kind(SECURE_REFERENCE, "PgBouncer, secure, session", lambda site: _pgbouncer(site, "session", True),
+         SECURE_REFERENCE, stop_signal=signal.SIGTERM, skips=NO_TLS),
+    Kind("pgtorii-init", "pgtorii, init", _pgtorii_init, SECURE_REFERENCE, skips=NO_TLS),
+    Kind("pgtorii-init-8", "pgtorii, init, 8 workers", lambda site: _pgtorii_init(site, "worker_threads = 8\n"),
+         SECURE_REFERENCE, only=("simple-1", "simple", "simple-64")),
+    Kind(SECURE_TRANSACTION_REFERENCE, "PgBouncer, secure, transaction",
+         lambda site: _pgbouncer(site, "transaction", True), SECURE_TRANSACTION_REFERENCE,
+         stop_signal=signal.SIGTERM, shares_links=True, skips=NO_TLS),
+    Kind("pgbouncer-secure-control", "PgBouncer, secure, against itself",
+         lambda site: _pgbouncer(site, "transaction", True), SECURE_TRANSACTION_REFERENCE,
+         stop_signal=signal.SIGTERM, shares_links=True, only=("simple",)),
+    Kind("pgtorii-init-transaction", "pgtorii, init, transaction",
+         lambda site: _pgtorii_init(site, "pool_mode = transaction\n"), SECURE_TRANSACTION_REFERENCE,
+         shares_links=True, skips=NO_TLS),
     Kind("direct", "direct", None, skips=("tls",)),
     Kind("pgbouncer", "PgBouncer, session", lambda site: _pgbouncer(site, "session"),
          stop_signal=signal.SIGTERM, is_one_thread=True),
@@ -214,7 +286,13 @@ KINDS = (
          is_one_thread=True, only=CACHED),
     Kind("pgtorii-default", "pgtorii", lambda site: _pgtorii(site, 0)),
 )
-DEFAULT = "pgbouncer-transaction,pgbouncer-control,pgtorii-one-server-transaction,pgtorii-one-server-resolve"
+GROUPS = {
+    "session": (SECURE_REFERENCE, "pgtorii-init", "pgtorii-init-8"),
+    "transaction": (SECURE_TRANSACTION_REFERENCE, "pgbouncer-secure-control", "pgtorii-init-transaction"),
+    "plain": (TRANSACTION_REFERENCE, "pgbouncer-control", "pgtorii-one-server-transaction",
+              "pgtorii-one-server-resolve"),
+}
+DEFAULT = "session,transaction"
 
 
 def with_many_pools(workers: int) -> Kind:
@@ -239,28 +317,11 @@ def pgpool_with(more: str) -> Kind:
     return Kind("pgpool", "Pgpool-II", lambda site: _pgpool(site, more), is_process_per_client=True)
 
 
-def run_init(program: Path, cluster: harness.Cluster, port: int) -> Path:
-    """Runs `pgtorii init`, and returns the directory of the configuration that it has written."""
-    files, log = harness.make_directory(), harness.make_directory() / "log"
-    command = [program, "init", "--apply", "-D", files, "-p", str(port),
-               f"host=127.0.0.1 port={cluster.primary.port} user=postgres dbname=postgres"]
-    if harness.wait_for_end(harness.start_process(command, log, as_owner=True)):
-        raise RuntimeError(f"pgtorii init failed:\n{log.read_text()}")
-    cluster.wait_for_replay()
-    return files
-
-
 def from_init(title: str, files: Path, more: str = "") -> Kind:
     """pgtorii with the files that `pgtorii init` has written, except for ports, paths and client passwords."""
     def command(site: Site) -> list[str]:
-        subprocess.run(["cp", "-a", f"{files}/.", site.directory], check=True)
-        ports = {"port": site.port, "pcp_port": harness.hold_port(), "rest_port": harness.hold_port()}
-        ports |= {f"backend_port{number}": port for number, port in enumerate(site.server_ports)}
-        conf = site.directory / "pgpool.conf"
-        conf.write_text(conf.read_text() + "".join(f"{name} = {port}\n" for name, port in ports.items()) + more +
-                        f"work_dir = '{site.directory}'\npid_file_name = '{site.directory}/pid'\n"
-                        f"unix_socket_directories = '{site.directory}'\npcp_socket_dir = '{site.directory}'\n")
-        return [str(site.program), "-n", "-f", str(conf), "-a", str(_hba_file(site))]
+        ports = "".join(f"backend_port{number} = {port}\n" for number, port in enumerate(site.server_ports))
+        return [*_with_files(site, files, ports + more), "-a", str(_hba_file(site))]
 
     return Kind(title, title, command)
 
@@ -278,10 +339,10 @@ class Proxy:
         self.port = cluster.primary.port
         if kind.command is None:
             return
-        self.port = harness.hold_port()
+        self.port, self._rest_port = harness.hold_port(), harness.hold_port()
         directory = harness.make_directory()
         server_ports = server_ports or [server.port for server in cluster.servers]
-        site = Site(directory, self.port, server_ports, size, program, pgbouncer)
+        site = Site(directory, self.port, server_ports, size, program, pgbouncer, cluster, self._rest_port)
         self.log = harness.LogFile(directory / "output.log")
         self._command = [*(wrapper or []), *kind.command(site)]
         self.start()
@@ -295,11 +356,25 @@ class Proxy:
             self.stop()
             raise
 
+    def connect(self) -> bulk_client.Client:
+        """Returns a new session, with TLS and SCRAM if this kind requires them."""
+        return bulk_client.Client(self.port, servers.DATABASE, self.kind.is_secure, self.kind.is_secure)
+
+    def parsed_statements(self) -> int | None:
+        """Returns how many statements pgtorii has parsed so far, or None if the program has no such metric."""
+        if not self.kind.key.startswith("pgtorii"):
+            return None
+        with closing(http.client.HTTPConnection("127.0.0.1", self._rest_port, timeout=60)) as connection:
+            connection.request("GET", "/metrics")
+            page = connection.getresponse().read().decode()
+        found = re.findall(rf"^{PARSED_METRIC}(?:\{{.*\}})? (\d+)$", page, re.MULTILINE)
+        return sum(map(int, found)) if found else None
+
     def _wait_until_serving(self) -> None:
         """Returns once a session is let in: an open port may come before the servers are known."""
         def lets_in() -> bool:
             try:
-                bulk_client.Client(self.port, servers.DATABASE).close()
+                self.connect().close()
                 return True
             except (OSError, bulk_client.ServerError):
                 return False

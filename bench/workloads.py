@@ -1,25 +1,31 @@
 """What is run through every target: one row each, and how to run it once."""
 
+import functools
 import re
 import statistics
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, field
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
 import bulk_client
+import harness
 import returning
 import servers
+import statement_scripts
 from accounting import Usage
+from light_loads import Databases, NoClients
+from replay import Replay
+from runs import SECONDS_PER_RUN, Base, Bout, Sample
 from targets import Size
 
-SECONDS_PER_RUN = 1
 STEADY_SECONDS = 3
 
 MANY_COUNTED = (700, 1100)  # what is run often has been asked about by then
+FEW_COUNTED = (100, 200)  # of long statements
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 
 FEW = Size(clients=200, links=20)
@@ -28,43 +34,31 @@ QUEUED = Size(clients=2000, links=20)
 RETURNING = Size(clients=5000, links=20)
 
 
-@dataclass(frozen=True)
-class Bout:
-    """Where one run takes place."""
-
-    port: int
-    scripts: Path
-    is_quick: bool
-    usage: Callable[[], Usage]  # of the proxy, up to now
-
-
-@dataclass(frozen=True)
-class Sample:
-    """One run: how much work was done (transactions or MB), at which rate, what the proxy used for
-    it, and how long a transaction takes."""
-
-    work: float
-    rate: float
-    used: Usage
-    milliseconds: dict[str, float] = field(default_factory=dict)
-
-
 Counting = Callable[[dict[str, int]], AbstractContextManager[None]]  # adds the proxy's system calls
 
 
+@functools.cache
+def _files_of(texts: tuple[str, ...]) -> list[Path]:
+    directory = harness.make_directory()
+    paths = [directory / f"{number}.sql" for number in range(len(texts))]
+    for path, text in zip(paths, texts):
+        path.write_text(text)
+    return paths
+
+
 @dataclass(frozen=True)
-class Pgbench:
-    """pgbench with one script; `options` are its own."""
+class Pgbench(Base):
+    """pgbench; `options` are its own."""
 
     key: str
     title: str
     options: tuple[str, ...]
     clients: int = 8
     script: str | None = None  # a file in SCRIPTS
-    builtin: str = "select-only"  # pgbench's own script, if there is no file
+    texts: tuple[str, ...] = ()  # generated scripts, each equally likely
+    builtin: str = "select-only"  # pgbench's own script, if there is no other
     counted: tuple[int, int] | None = None  # transactions of a client in the two counted runs
-    by_tls: bool = False
-    by_scram: bool = False
+    held_locks: int = 0  # of another session on each server
     size: Size = FEW
     unit: str = "transaction"
 
@@ -73,9 +67,19 @@ class Pgbench:
         """Whether sessions that keep their server connections would starve the others."""
         return self.clients > self.size.links
 
+    @contextmanager
+    def surroundings(self, cluster: harness.Cluster) -> Iterator[None]:
+        """Holds the locks."""
+        with ExitStack() as stack:
+            for server in cluster.servers if self.held_locks else ():
+                stack.enter_context(server.session(dbname=servers.DATABASE)).run(
+                    f"SELECT pg_advisory_lock(n) FROM generate_series(1, {self.held_locks}) n")
+            yield
+
     def command(self, port: int, scripts: Path) -> list[str]:
         """pgbench's arguments but for the length of the run."""
-        what = ["-f", str(scripts / self.script)] if self.script else ["-b", self.builtin]
+        files = [scripts / self.script] if self.script else _files_of(self.texts)
+        what = [f"--file={path}" for path in files] or ["-b", self.builtin]
         user = servers.SCRAM_USER if self.by_scram else "postgres"
         return ["pgbench", "-n", "-h", "127.0.0.1", "-p", str(port), "-U", user,
                 "-c", str(self.clients), *self.options, *what,
@@ -83,13 +87,24 @@ class Pgbench:
                 f"sslmode={'require' if self.by_tls else 'disable'}"]
 
     def run(self, bout: Bout) -> Sample:
-        """Runs for a time; opening the sessions is part of what the proxy has used."""
+        """Runs for a time. Opening the sessions is part of what the proxy has used, unless they need SCRAM.
+
+        Such logins would take much of a run. Their cost is that of a run of one transaction each, and is subtracted.
+        """
+        seconds, logins, at_logins = SECONDS_PER_RUN, 0, Usage()
+        if self.by_scram and "-C" not in self.options:
+            before, begin = bout.usage(), time.monotonic()
+            self.run_fixed(bout.port, bout.scripts, 1)
+            seconds += round(2 * (time.monotonic() - begin))  # pgbench counts the logins as time of its run
+            logins, at_logins = self.clients, bout.usage() - before
         before = bout.usage()
-        said = run_pgbench([*self.command(bout.port, bout.scripts), "-T", str(SECONDS_PER_RUN)],
-                           SECONDS_PER_RUN + 60)
-        used = bout.usage() - before
-        return Sample(figure(said, "actually processed: "), figure(said, "tps = "), used,
-                      {"latency": figure(said, "latency average = ")})
+        said = run_pgbench([*self.command(bout.port, bout.scripts), "-T", str(seconds)], seconds + 60)
+        used = bout.usage() - before - at_logins
+        work = figure(said, "actually processed: ") - logins
+        if work <= 0:
+            raise RuntimeError("no transaction ended in time")
+        return Sample(work, figure(said, "tps = "), used, {"latency": figure(said, "latency average = ")},
+                      unmeasured_work=2 * logins)
 
     def count_calls(self, port: int, scripts: Path, counting: Counting) -> dict[str, float]:
         """System calls of a transaction: two runs are counted, and their difference is taken."""
@@ -106,6 +121,25 @@ class Pgbench:
     def run_fixed(self, port: int, scripts: Path, per_client: int) -> None:
         """Runs `per_client` transactions of each client."""
         run_pgbench([*self.command(port, scripts), "-t", str(per_client)], 300)
+
+
+@dataclass(frozen=True)
+class Distinct(Pgbench):
+    """Many statements that differ in more than their constants."""
+
+    texts: tuple[str, ...] = (statement_scripts.DISTINCT_SELECT,)
+    statements: int = 3000
+
+    def command(self, port: int, scripts: Path) -> list[str]:
+        """Each transaction draws one of the statements."""
+        return [*super().command(port, scripts), f"-Dstatements={self.statements * self.scale}",
+                f"-Dclients={self.clients}", "-Di=0", "-Dshift=-1"]
+
+    def warm_up(self, bout: Bout) -> None:
+        """Sends every statement from two clients. Random draws would take far longer to reach all of them."""
+        for shift in (0, 1):
+            run_pgbench([*self.command(bout.port, bout.scripts), f"-Dshift={shift}",
+                         "-t", str(self.statements * self.scale // self.clients)], 600)
 
 
 def run_pgbench(command: list[str], timeout: float) -> str:
@@ -216,7 +250,7 @@ class Queue(Pgbench):
 
 
 @dataclass(frozen=True)
-class Bulk:
+class Bulk(Base):
     """One session that moves `megabytes` (a fifth of it with --quick) in one statement."""
 
     key: str
@@ -225,7 +259,6 @@ class Bulk:
     row_bytes: int
     megabytes: int
     is_copy_in: bool = False
-    by_tls: bool = False
     size: Size = FEW
     needs_sharing: bool = False
     unit: str = "MB"
@@ -233,7 +266,7 @@ class Bulk:
     def run(self, bout: Bout) -> Sample:
         """Moves all of it once; the time counts from the statement on."""
         rows = self.megabytes * 1_000_000 // self.row_bytes // (5 if bout.is_quick else 1)
-        client = bulk_client.Client(bout.port, servers.DATABASE, by_tls=self.by_tls)
+        client = bulk_client.Client(bout.port, servers.DATABASE, self.by_tls, self.by_scram)
         before = bout.usage()
         begin = time.monotonic()
         if self.is_copy_in:
@@ -248,7 +281,7 @@ class Bulk:
 
 
 @dataclass(frozen=True)
-class Return:
+class Return(Base):
     """The proxy has been started anew, and all its clients come back at once."""
 
     key: str
@@ -267,13 +300,13 @@ class Return:
                        "max": 1e3 * took[-1]})
 
 
-Workload = Pgbench | Bulk | Return
+Workload = Pgbench | Bulk | Return | Replay | NoClients | Databases
 WORKLOADS: tuple[Workload, ...] = (
     Pgbench("simple", "select-only, simple protocol, 8 clients", (), counted=MANY_COUNTED),
     Pgbench("extended", "select-only, extended protocol, 8 clients", ("-M", "extended"),
             counted=MANY_COUNTED),
     Pgbench("prepared", "select-only, prepared statements, 8 clients", ("-M", "prepared"),
-            counted=MANY_COUNTED),
+            counted=MANY_COUNTED, prepares=True),
     Pgbench("simple-1", "select-only, simple protocol, 1 client", (), clients=1),
     Pgbench("simple-200", "select-only, simple protocol, 200 clients", (), clients=200),
     Pgbench("orm-read", "two reads in a transaction, simple protocol, 8 clients", (),
@@ -287,9 +320,32 @@ WORKLOADS: tuple[Workload, ...] = (
             builtin="simple-update", counted=MANY_COUNTED),
     Pgbench("update-simple", "simple-update (-N), simple protocol, 8 clients", (), builtin="simple-update"),
     Pgbench("update-prepared", "simple-update (-N), prepared statements, 8 clients", ("-M", "prepared"),
-            builtin="simple-update"),
+            builtin="simple-update", prepares=True),
     Pgbench("insert", "one INSERT outside a transaction block, extended protocol, 8 clients", ("-M", "extended"),
             script="insert.sql"),
+    Pgbench("write", "one UPDATE, simple protocol, 8 clients", (), script="write.sql", counted=MANY_COUNTED),
+    Pgbench("read-write", "nine reads to one UPDATE of the same table, simple protocol, 8 clients",
+            (f"--file={SCRIPTS / 'write.sql'}@1",), builtin="select-only@9"),
+    Pgbench("short-batch", "BEGIN, UPDATE, INSERT and COMMIT in one Query", (), script="short-batch.sql",
+            counted=MANY_COUNTED),
+    Pgbench("mixed-batch", "5 to 30 mixed statements in one Query", (), texts=statement_scripts.MIXED_BATCHES,
+            counted=FEW_COUNTED),
+    Pgbench("insert-batch", "100 INSERTs in one Query", (), texts=(statement_scripts.INSERT_BATCH,),
+            counted=FEW_COUNTED),
+    Pgbench("backslash", "an INSERT of JSON with backslashes", (), script="backslash.sql", counted=MANY_COUNTED),
+    Pgbench("nulls", "an INSERT of 10 to 50 rows with NULL, true and false", (),
+            texts=statement_scripts.ROWS_WITH_NULLS, counted=FEW_COUNTED),
+    Pgbench("long-select", "a SELECT of 11 kB, over four tables of 40 columns", (),
+            texts=(statement_scripts.LONG_SELECT,), counted=FEW_COUNTED),
+    Distinct("distinct", "3,000 distinct SELECTs of 1.4 kB, times --scale", ()),
+    Pgbench("savepoint", "a transaction with a new savepoint name each time", (), script="savepoint.sql",
+            counted=MANY_COUNTED),
+    Pgbench("dynamic", "a function with EXECUTE of a constant", (), script="dynamic.sql", counted=MANY_COUNTED),
+    Pgbench("dynamic-trigger", "an UPDATE whose trigger has EXECUTE format()", (), script="dynamic-trigger.sql",
+            counted=MANY_COUNTED),
+    Pgbench("do", "a DO block with an UPDATE", (), script="do.sql", counted=MANY_COUNTED),
+    Pgbench("dynamic-locks", "a function with EXECUTE, while another session holds 5,000 locks", (),
+            script="dynamic.sql", held_locks=5000),
     Pgbench("one-text", "one repeated text, simple protocol, 8 clients", (), script="one-text.sql",
             counted=MANY_COUNTED),
     Pgbench("many-texts", "1,000 distinct texts, simple protocol, 8 clients", (),
@@ -306,7 +362,7 @@ WORKLOADS: tuple[Workload, ...] = (
     Pgbench("extended-64", "select-only, extended protocol, 64 clients", ("-M", "extended"),
             clients=64, size=UNSHARED),
     Pgbench("prepared-64", "select-only, prepared statements, 64 clients", ("-M", "prepared"),
-            clients=64, size=UNSHARED),
+            clients=64, size=UNSHARED, prepares=True),
     Bulk("result", "a big result, rows of 1,000 bytes",
          "SELECT repeat('x', 1000) FROM generate_series(1, {rows})", 1000, 200),
     Bulk("result-narrow", "a big result, rows of 20 bytes",
@@ -326,12 +382,32 @@ WORKLOADS: tuple[Workload, ...] = (
     Queue("queue-extended", "2,000 clients on 20 server connections, extended protocol",
           ("-j", "4", "-M", "extended")),
     Return("return", "5,000 clients that come back at once after a restart", RETURNING),
+    Replay("mediawiki", "the trace of MediaWiki, which connects for each request", keeps_settings=True),
+    Replay("tryton", "the trace of Tryton"),
+    Replay("directus", "the trace of Directus"),
+    Replay("spring", "the trace of a Spring program on pgjdbc", prepares=True),
+    NoClients("no-clients", "a proxy without any client", rounds_alone=1),
+    Databases("first-use", "the first read of each of 30 tables in 40 databases, times --scale", is_first_use=True,
+              rounds_alone=2),
+    Databases("databases", "200 statements a second, a tenth of them writes, in 40 databases, times --scale",
+              rounds_alone=2),
 )
-DEFAULT = "simple,extended,prepared,simple-200,reconnect,orm-read,traced,row-security,update"
+GROUPS = {
+    "short": ("simple", "extended", "prepared", "simple-200", "reconnect", "orm-read", "traced", "row-security",
+              "update"),
+    "points": ("simple-1", "simple", "simple-64", "write", "read-write"),
+    "texts": ("short-batch", "mixed-batch", "insert-batch", "backslash", "nulls", "long-select", "distinct",
+              "savepoint"),
+    "code": ("dynamic", "dynamic-trigger", "do", "dynamic-locks"),
+    "traces": ("mediawiki", "tryton", "directus", "spring"),
+    "light": ("no-clients", "first-use", "databases"),
+}
+DEFAULT = ",".join(GROUPS)
+QUICK_DEFAULT = "short"
 
 
 @dataclass(frozen=True)
-class Idle:
+class Idle(Base):
     """What clients cost while they do nothing: memory, CPU time, wake-ups."""
 
     key: str
@@ -340,7 +416,6 @@ class Idle:
     clients: int
     clients_quick: int
     links: int
-    by_tls: bool = False
 
     @property
     def needs_sharing(self) -> bool:
