@@ -113,12 +113,13 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
                 .descriptor_count_max = raise_descriptor_limit(),
                 .ask_console = std::bind_front(&proxy::post_to_console, this)},
       sockets_(std::move(sockets)),
+      pool_(services_.worker_count),
       calculations_(calculation_thread_count, calculation_count_max),
       look_ups_(look_up_thread_count, look_up_count_max),
       names_(look_up_thread_count, look_up_count_max),
       analyses_(static_cast<std::size_t>(services_.worker_count), analysis_count_max)
 {
-    // Each worker has an epoll set, an eventfd and a timerfd.
+    // Each thread has an epoll set, an eventfd and a timerfd.
     const auto of_workers = static_cast<std::size_t>(services_.worker_count) * 3;
     services_.descriptor_count_max -= std::min(of_workers, services_.descriptor_count_max / 2);
     cluster_ = std::make_unique<core::cluster>(
@@ -144,7 +145,7 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
     }
     derive_ahead(process.login, calculations_);
     for (int i = 0; i < services_.worker_count; ++i) {
-        auto made = std::make_unique<worker_thread>(i);
+        auto made = std::make_unique<worker_parts>(pool_.at(i));
         made->home = std::make_unique<worker_context>(made->loop, services_, process.settings,
                                                       process.login, process.tls);
         made->cluster = cluster_->make_context(*made->home);
@@ -178,7 +179,7 @@ void proxy::set_draining(bool is_draining)
 void proxy::start_workers()
 {
     start_cancel_forwarding();
-    for (auto& each : workers_) each->thread = std::thread([&loop = each->loop] { loop.run(); });
+    pool_.start();
     process_.tasks.spawn([this] { return sweep(); });
     if (handover_) handover_->start();
 }
@@ -312,8 +313,7 @@ awaitable<> proxy::stop_monitoring()
 
 void proxy::join_workers()
 {
-    for (auto& each : workers_) each->loop.stop();
-    for (auto& each : workers_) each->thread.join();
+    pool_.join();
     acceptor_.reset();
     // Sessions that were cut short give back what they hold, while pool and registry are there.
     for (auto& each : workers_) {

@@ -7,14 +7,13 @@
 #include "core/listen/listener.hpp"
 #include "core/process/process_context.hpp"
 #include "core/runtime/control/executor.hpp"
-#include "core/runtime/loop/worker.hpp"
+#include "core/runtime/loop/worker_pool.hpp"
 #include "core/session/worker/worker_context.hpp"
 
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 namespace pgtorii::core {
@@ -82,13 +81,12 @@ public:
     }
 
 private:
-    struct worker_thread {
-        explicit worker_thread(int index) : loop(index) {}
-        runtime::worker loop;
+    struct worker_parts {
+        explicit worker_parts(runtime::worker& worker) : loop(worker) {}
+        runtime::worker& loop;
         // These are made and destroyed on the control thread while the loop does not run.
         std::unique_ptr<cluster_context> cluster;
         std::unique_ptr<worker_context> home;
-        std::thread thread;
     };
 
     const config::settings& settings() const { return *process_.settings; }
@@ -127,7 +125,8 @@ private:
     std::unique_ptr<core::cluster> cluster_;  // outlives the workers, which hold its connections
     std::unique_ptr<cancel_forwarder> forwarder_;
     std::vector<worker_context*> homes_;  // of the workers
-    std::vector<std::unique_ptr<worker_thread>> workers_;
+    runtime::worker_pool pool_;
+    std::vector<std::unique_ptr<worker_parts>> workers_;
     std::unique_ptr<client_acceptor> acceptor_;  // on the first worker
     // Declared after the workers, because what runs there posts to them.
     runtime::side_threads calculations_;

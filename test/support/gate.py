@@ -29,7 +29,8 @@ class Gate:
     and the standbys': by default every read that may go to a standby does. `files`: others beside it, by their names.
     `preloads`: a library, or several in the format of LD_PRELOAD. `given`: a listening socket, which it gets as
     from systemd. `environment`: variables besides ours. `limits`: values for core/base/time_limits.hpp in
-    milliseconds, or None for the program's own.
+    milliseconds, or None for the program's own. `placement`: a rule of core/runtime/loop/worker_pool.hpp. By default
+    the workers run in parallel if the test names their number, and under the thread sanitizer.
     """
 
     program: Path  # set by the runner
@@ -39,7 +40,8 @@ class Gate:
     def __init__(self, cluster: harness.Cluster, *, weights: tuple = (), waits: bool = True,
                  measures_heap: bool = False, files: dict[str, str] | None = None,
                  preloads: Path | str | None = None, environment: dict | None = None,
-                 given: socket.socket | None = None, limits: dict[str, int | None] | None = None, **settings):
+                 given: socket.socket | None = None, limits: dict[str, int | None] | None = None,
+                 placement: str = "", **settings):
         self.cluster = cluster
         self.directory = harness.make_directory()
         self.port = settings.get("port") or harness.hold_port()
@@ -57,6 +59,9 @@ class Gate:
         self._preloads = preloads
         self._environment = {f"PGTORII_TEST_{name.upper()}_MS": str(value)
                              for name, value in (LIMITS | (limits or {})).items() if value} | (environment or {})
+        is_parallel = settings.get("worker_threads") or self.sanitizer == "tsan"
+        self._environment["PGTORII_TEST_PLACEMENT"] = placement or os.environ.get(
+            "PGTORII_TEST_PLACEMENT", "apart" if is_parallel else "by_load")
         self._given = given
         self.write_conf()
         self.write_files(files or {})

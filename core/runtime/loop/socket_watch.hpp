@@ -2,6 +2,8 @@
 
 #include "core/base/result.hpp"
 
+#include <boost/intrusive/list.hpp>
+
 #include <cstdint>
 #include <memory>
 
@@ -59,6 +61,22 @@ protected:
 
 private:
     virtual void release() = 0;
+};
+
+/// A socket that follows its worker from one io_context to another.
+class movable_socket : public boost::intrusive::list_base_hook<
+                           boost::intrusive::tag<movable_socket>,
+                           boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
+public:
+    using list = boost::intrusive::list<movable_socket, boost::intrusive::base_hook<list_base_hook>,
+                                        boost::intrusive::constant_time_size<false>>;
+
+    virtual void end_watch() = 0;
+    /// Does nothing if the socket is watched. The new watch reports what has happened meanwhile.
+    [[nodiscard]] virtual error_code begin_watch() = 0;
+
+protected:
+    ~movable_socket() = default;
 };
 
 }  // namespace pgtorii::runtime

@@ -16,6 +16,7 @@ error_code watched_descriptor::watch(worker& home, descriptor fd, event_set& tar
     if (started.has_error()) return started.error();
     watch_ = std::move(*started);
     home_ = &home;
+    home.add(*this);
     fd_ = std::move(fd);
     tell(target, in_bit, out_bit);
     is_readable_ = has_hung_up_ = false;
@@ -23,9 +24,20 @@ error_code watched_descriptor::watch(worker& home, descriptor fd, event_set& tar
     return {};
 }
 
+error_code watched_descriptor::begin_watch()
+{
+    if (watch_) return {};
+    auto started = home_->watch(fd_.get(), *this);
+    if (started.has_error()) return started.error();
+    watch_ = std::move(*started);
+    if (!is_writable_) watch_->await_output();
+    return {};
+}
+
 void watched_descriptor::pause()
 {
-    unlink();
+    hang_up_check::socket::unlink();
+    movable_socket::unlink();
     watch_.reset();
     home_ = nullptr;
     target_ = nullptr;

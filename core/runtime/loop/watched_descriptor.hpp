@@ -16,8 +16,10 @@ class worker;
 
 /// A non-blocking socket that a worker watches. An edge raises `in_bit` or `out_bit` of its target.
 /// Readiness is sticky: it lasts until a call finds the socket empty or full. Only for that
-/// worker's thread, unless it is paused.
-class watched_descriptor final : private socket_watch::listener, private hang_up_check::socket {
+/// worker, unless it is paused.
+class watched_descriptor final : private socket_watch::listener,
+                                 private hang_up_check::socket,
+                                 private movable_socket {
 public:
     watched_descriptor() = default;
     watched_descriptor(const watched_descriptor&) = delete;
@@ -70,6 +72,8 @@ private:
     void on_output() override;
     bool has_unread_input() const override { return is_readable_; }
     void on_hang_up() override;
+    void end_watch() override { watch_.reset(); }
+    error_code begin_watch() override;
 
     worker* home_ = nullptr;
     event_set* target_ = nullptr;

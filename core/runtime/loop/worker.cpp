@@ -1,40 +1,107 @@
 #include "core/runtime/loop/worker.hpp"
 
 #include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/post.hpp>
 
 #include <algorithm>
 
 namespace pgtorii::runtime {
 
-worker::worker(int index, wait_method method)
+worker::worker(int index, event_loop& host, wait_method method)
     : index_(index),
       method_(method),
+      host_(&host),
+      timer_(host.context()),
       scratch_(scratch_bytes)
 {
 }
 
-void worker::run()
+worker::worker(int index, wait_method method)
+    : index_(index),
+      method_(method),
+      own_loop_(std::make_unique<event_loop>()),
+      host_(own_loop_.get()),
+      timer_(host_->context()),
+      scratch_(scratch_bytes)
+{
+}
+
+void worker::start()
 {
     follows_clock_ = true;
-    const auto keep_running = boost::asio::make_work_guard(context_);
     post([] {});  // for what was raised or armed beforehand
-    context_.run();
+}
+
+void worker::post(std::move_only_function<void()> function)
+{
+    const std::lock_guard guard{mutex_};
+    posts_.push_back(std::move(function));
+    boost::asio::post(host_->context(), [this, moves = move_count_.load()] {
+        if (moves == move_count_) run_next_post();
+    });
+}
+
+void worker::run_next_post()
+{
+    std::unique_lock lock{mutex_};
+    auto next = std::move(posts_.front());
+    posts_.pop_front();
+    lock.unlock();
+    take_turn(next);
+}
+
+void worker::move_to(event_loop& next)
+{
+    for (auto& each : sockets_) each.end_watch();
+    timer_.reset();
+    const std::lock_guard guard{mutex_};
+    host_ = &next;
+    ++move_count_;
+    boost::asio::post(next.context(), [this, count = posts_.size()] { arrive(count); });
+}
+
+/// The handlers of later posts are queued behind this one, and so are the sockets' events.
+void worker::arrive(std::size_t post_count)
+{
+    timer_.emplace(host_->context());
+    timer_due_ = clock::time_point::max();
+    take_turn([this] { watch_sockets(); });
+    for (std::size_t done = 0; done < post_count; ++done) run_next_post();
+}
+
+/// The kernel may lack the memory for a watch. Its socket then waits for the next attempt.
+void worker::watch_sockets()
+{
+    constexpr std::chrono::milliseconds retry_pause{100};
+    watch_retry_at_ = clock::time_point::max();
+    for (auto& each : sockets_) {
+        if (each.begin_watch()) watch_retry_at_ = now_ + retry_pause;
+    }
+}
+
+void worker::run()
+{
+    auto& context = host_->context();
+    const auto keep_running = boost::asio::make_work_guard(context);
+    start();
+    context.run();
 }
 
 void worker::stop()
 {
-    post([this] { context_.stop(); });
+    post([this] { host_->context().stop(); });
 }
 
 void worker::poll()
 {
+    auto& context = host_->context();
     finish_turn();
     do {
-        context_.restart();
-        context_.poll();
+        context.restart();
+        context.poll();
         take_turn([this] { hang_ups_.run(now_); });
-        context_.restart();
-    } while (context_.poll() > 0);
+        context.restart();
+    } while (context.poll() > 0);
 }
 
 void worker::poll_at(clock::time_point now)
@@ -66,6 +133,10 @@ void worker::finish_turn()
     if (!postponed_.empty() && !std::exchange(is_resumption_posted_, true))
         post([this] { resume_postponed(); });
     if (follows_clock_) set_timer();
+    if (!host_->awaits_review()) return;
+    const auto end = clock::now();
+    time_in_turns_ += end - now_;
+    host_->note_turn_end(end);
 }
 
 void worker::resume_postponed()
@@ -84,17 +155,18 @@ void worker::resume_postponed()
 /// takes a system call.
 void worker::set_timer()
 {
-    const auto due =
-        std::min(deadlines_.next().value_or(clock::time_point::max()), hang_ups_.due());
+    const auto due = std::min(
+        {deadlines_.next().value_or(clock::time_point::max()), hang_ups_.due(), watch_retry_at_});
     if (due >= timer_due_) return;
     timer_due_ = due;
-    timer_.expires_at(due);
-    timer_.async_wait([this](const error_code& failure) {
-        if (failure) return;  // it has been set again
+    timer_->expires_at(due);
+    timer_->async_wait([this, moves = move_count_.load()](const error_code& failure) {
+        if (failure || moves != move_count_) return;  // it has been set again
         take_turn([this] {
             timer_due_ = clock::time_point::max();
             deadlines_.expire(now_);
             if (hang_ups_.due() <= now_) hang_ups_.run(now_);
+            if (watch_retry_at_ <= now_) watch_sockets();
         });
     });
 }

@@ -10,7 +10,7 @@ namespace pgtorii::runtime {
 
 namespace {
 
-int usable_cpu_count()
+int count_cpus()
 {
     cpu_set_t mask;
     const int count = ::sched_getaffinity(0, sizeof mask, &mask) == 0
@@ -21,11 +21,15 @@ int usable_cpu_count()
 
 }  // namespace
 
+int usable_cpu_count()
+{
+    static const int count = count_cpus();
+    return count;
+}
+
 int worker_count_of(const config::settings& settings)
 {
-    if (settings.worker_threads > 0) return settings.worker_threads;
-    static const int cpu_count = usable_cpu_count();
-    return cpu_count;
+    return settings.worker_threads > 0 ? settings.worker_threads : usable_cpu_count();
 }
 
 }  // namespace pgtorii::runtime

@@ -144,7 +144,7 @@ def check_what_was_committed(cluster, clients: list[soaking.Client]) -> None:
 
 def test_nothing_is_lost_and_no_answer_goes_astray(cluster):
     with Gate(cluster, weights=(1, 1), pool_mode="transaction", statement_level_load_balance="on",
-              worker_threads=WORKERS,
+              worker_threads=WORKERS, placement="restless",
               query_wait_timeout=1, user_pool_mode_list="keeper:session", measures_heap=True, **SMALL_CACHES,
               **LIMITS) as gate:
         before = gate.fds()
