@@ -10,7 +10,13 @@ A use is a statement, or an integer expression of @x whose value is 1 if @x is 1
     {argument}  the chain's expression so far           @s, @'s     its statement so far, and that as a string
     @w          a volatility that permits @s            @k          other clauses of a function or procedure
     @p          PL/pgSQL that runs the chain so far     @e          an expression around {p}
+    @'p         a block around @p, as a string          @'A         @A as a string
+
+If the chain so far is an expression, @'s is a SELECT of it.
 """
+
+import itertools
+import re
 
 SCHEMAS = ("front", '"Back. é"')  # in the search_path
 DEFINER = "keeper"  # a role, and its schema
@@ -66,6 +72,25 @@ def trigger(event: str, table: str = "@a", rest: str = "FOR EACH ROW") -> str:
     return f"{TRIGGER_FUNCTION}CREATE TRIGGER @n {event} ON {table} {rest} EXECUTE FUNCTION @c();"
 
 
+def executed(definitions: str, *texts: str) -> list[str]:
+    """Returns forms in which a DO or a procedure executes each of `texts`, which are expressions."""
+    return [form for text in texts for form in (
+        f"{definitions} => DO $x$BEGIN EXECUTE {text}; END$x$ LANGUAGE plpgsql",
+        f"{definitions}CREATE PROCEDURE front.@n() LANGUAGE plpgsql AS $$BEGIN EXECUTE {text}; END$$; => CALL @n()")]
+
+
+def with_computed_relation(*kinds: list[str]) -> list[str]:
+    """Returns those forms whose use only names one relation, with that name computed at run time."""
+    found = []
+    for form in itertools.chain(*kinds):
+        definitions, _, use = form.partition(" => ")
+        if parts := re.fullmatch(r"(?!COPY|CALL)([^@{']*(?:FROM|INTO|UPDATE|TABLE) )@([ab])((?:[ )][^@{']*)?)", use):
+            before, name, after = parts[1], f"parse_ident(@'{parts[2].upper()})", parts[3]
+            found += executed(definitions, f"format('{before}%I.%I{after}', VARIADIC {name})",
+                              f"'{before}' || quote_ident(({name})[2]) || '{after}'")
+    return found
+
+
 def foreign_key(action: str) -> str:
     return f"{PK_TABLE}CREATE TABLE @B (i int DEFAULT 3 UNIQUE REFERENCES @a {action}); INSERT INTO @B VALUES (1);"
 
@@ -106,6 +131,23 @@ INNERMOST_STATEMENTS = {
             "SET TIME ZONE 'Asia/Tokyo'", f"SET ROLE {DEFINER}", "SET LOCAL lock_timeout = '71s'",
             "UPDATE pg_settings SET setting = '71s' WHERE name = 'lock_timeout'"],
     "LISTEN": ["LISTEN @n"],
+    "quoted value": executed(
+        "", "format('SET %I = %L', 'lock_timeout', '71s')", "format('LISTEN %I', 'c')",
+        "format('SELECT set_config(%L, %L, %L)', 'lock_timeout', '71s', false)",
+        "format('UPDATE %I SET setting = %L WHERE name = %L', 'pg_settings', '71s', 'lock_timeout')",
+        "format('UPDATE %I SET %I = %L WHERE name = %L', 'pg_settings', 'setting', '71s', 'lock_timeout')",
+        "format('WITH w AS (UPDATE %I SET setting = 7 WHERE name = %L) SELECT', 'pg_settings', 'lock_timeout')",
+        "format('SELECT %I(1)', 'pg_advisory_lock')", "format('SELECT (1::int8).%I', 'pg_advisory_lock')",
+        "format('SELECT * FROM %I(1)', 'pg_try_advisory_lock')",
+        "format('SELECT ''%L''', ', pg_advisory_lock(1), ')",
+        "format('SELECT 1 /* %I */', '*/, pg_advisory_lock(1) /*')",
+        "format('SELECT 1 -- %L', chr(10) || ', pg_advisory_lock(1) --')",
+        "format('SELECT $y$ %L $y$', '$y$, pg_advisory_lock(1), $y$')",
+        "format('SELECT %2$s', 1, 'pg_advisory_lock(1)')", "format('SELECT %3s', 'pg_advisory_lock(1)')",
+        "format('SELECT U&\"pg!005fadvisory_lock\" UESCAPE %L (1)', '!')",
+        "format('DO %L', 'BEGIN LISTEN c; END')",
+        "format('SELECT query_to_xml(%L, true, true, %L)', 'SELECT pg_try_advisory_lock(1)', '')",
+        "format('CREATE TEMP TABLE IF NOT EXISTS %I ()', 'made')"),
 }
 
 # Function bodies, with the integer variables p, which is 1, and v ----------------------------------------------------
@@ -143,7 +185,9 @@ PLPGSQL_OF_EXPRESSION = (
 )
 PLPGSQL_OF_QUERY = ("DECLARE r record; BEGIN @s INTO r; END;",
                     "DECLARE r record; BEGIN FOR r IN @s LOOP END LOOP; END;")
-DYNAMIC_PLPGSQL = ("EXECUTE @'s;", "EXECUTE format('%s', @'s);", "EXECUTE ' ' || @'s;")
+DYNAMIC_PLPGSQL = ("EXECUTE @'s;", "EXECUTE format('%s', @'s);", "EXECUTE ' ' || @'s;",
+                   "EXECUTE ($q$SELECT $1; $q$ || @'s) USING p;", "EXECUTE 'SELECT 1; --' || E'\\n' || @'s;",
+                   "EXECUTE 'SELECT 1'\n';' || @'s;", "EXECUTE format('SELECT %L;', p) || @'s;")
 PLPGSQL_BLOCKS = (
     "IF p > 0 THEN %s END IF;", "IF p < 0 THEN NULL; ELSE %s END IF;", "IF p < 0 THEN ELSIF true THEN %s END IF;",
     "CASE WHEN p > 0 THEN %s END CASE;", "CASE p WHEN 0 THEN NULL; ELSE %s END CASE;",
@@ -223,6 +267,16 @@ ANYTHING_IN_STATEMENT = {
                    *DELETES, *UPDATES, UPSERT),
         *with_uses(foreign_key("ON DELETE SET DEFAULT") + "CREATE TABLE @D (i int REFERENCES @b (i) ON UPDATE CASCADE);"
                    "INSERT INTO @D VALUES (1);" + trigger("AFTER UPDATE", "@d"), *DELETES)],
+    "DO": ["DO @'p", "DO LANGUAGE plpgsql @'p"],
+    "overloaded text builder": [
+        "CREATE OR REPLACE FUNCTION front.format(text, date) RETURNS text RETURN @'s;"
+        " => DO $x$BEGIN EXECUTE format('SELECT %L', current_date); END$x$ LANGUAGE plpgsql",
+        "CREATE OR REPLACE FUNCTION front.quote_literal(date) RETURNS text RETURN '1; ' || @'s;"
+        " => DO $x$BEGIN EXECUTE 'SELECT ' || quote_literal(current_date); END$x$ LANGUAGE plpgsql",
+        f"CREATE FUNCTION @C(text, text) RETURNS text RETURN @'s; DROP OPERATOR IF EXISTS {DEFINER}.|| (text, text);"
+        f"CREATE OPERATOR {DEFINER}.|| (LEFTARG = text, RIGHTARG = text, FUNCTION = @c);"
+        f"CREATE PROCEDURE @A() SET search_path = {OTHER_PATH}, pg_catalog LANGUAGE plpgsql"
+        " AS $$BEGIN EXECUTE 'SELECT ' || '1'; END$$; => CALL @a()"],
     "procedure": ["CREATE PROCEDURE @A(p int) @k LANGUAGE plpgsql AS $$DECLARE v int; BEGIN @p END$$; => CALL @a(1)"],
 }
 EXPRESSION_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
@@ -308,7 +362,21 @@ STATEMENT_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
     "view": with_uses("CREATE VIEW @A (i) AS @s;", READS[0], READS[2]),
 }
 
+# Dynamic SQL in which a name is computed -----------------------------------------------------------------------------
+
+INNERMOST_STATEMENTS["computed relation"] = with_computed_relation(*INNERMOST_STATEMENTS.values())
+EXPRESSION_IN_STATEMENT["computed relation"] = with_computed_relation(*EXPRESSION_IN_STATEMENT.values())
+STATEMENT_IN_STATEMENT["computed relation"] = with_computed_relation(*ANYTHING_IN_STATEMENT.values())
+STATEMENT_IN_STATEMENT["rule"] += with_computed_relation(STATEMENT_IN_STATEMENT["rule"])
+EXPRESSION_IN_STATEMENT["computed name"] = [
+    *executed(FUNCTION + "@v RETURN {p};", "format('SELECT %I.%I(1)', VARIADIC parse_ident(@'A))",
+              "format('SELECT (1).%2$I', VARIADIC parse_ident(@'A))"),
+    *executed(TABLE + "CREATE FUNCTION @B(@a) RETURNS int @v RETURN {1};",
+              "format('SELECT t.%I FROM %I AS t', (parse_ident(@'B))[2], (parse_ident(@'A))[2])"),
+    *executed(DOMAIN, "format('SELECT 1::%2$I', VARIADIC parse_ident(@'D))")]
+
 # The kinds of objects that can contain only some statements, with a pattern for those statements.
 ALLOWED_STATEMENTS = {"BEGIN ATOMIC": "SELECT|INSERT|UPDATE|DELETE|WITH", "rule": "INSERT|UPDATE|DELETE",
                       "view": "SELECT"}
-WEIGHTS = {"PL/pgSQL function": 5, "function": 3, "query": 8, "trigger": 3, "view": 2, "default": 2, "nothing": 2}
+WEIGHTS = {"PL/pgSQL function": 5, "function": 3, "query": 8, "trigger": 3, "view": 2, "default": 2, "nothing": 2,
+           "DO": 4, "computed relation": 2, "computed name": 0.5, "overloaded text builder": 0.3}

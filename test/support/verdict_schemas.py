@@ -83,7 +83,11 @@ class Generator:
                 return "@x"
             case "s":
                 return inner.use
-            case "'s" | "'a":
+            case "'p":
+                return literal(f"DECLARE p int := 1; v int; BEGIN {self._expand_key('p', inner, names)} END")
+            case "'s" if inner.is_expression:
+                return literal("SELECT " + inner.use.replace("@x", "1"))
+            case "'s" | "'a" | "'A" | "'B" | "'D":
                 return literal(self._expand_key(key[1], inner, names))
             case "w" if not inner.is_expression and (not inner.use.startswith("SELECT") or "FOR UPDATE" in inner.use):
                 return "VOLATILE"
@@ -98,10 +102,10 @@ class Generator:
         return self._name(key, names)
 
     def _plpgsql(self, inner: Chain) -> str:
-        if inner.is_expression:
-            code = self._random.choice(forms.PLPGSQL_OF_EXPRESSION)
-        elif self._chance(0.08):
+        if self._chance(0.15):
             code = self._random.choice(forms.DYNAMIC_PLPGSQL)
+        elif inner.is_expression:
+            code = self._random.choice(forms.PLPGSQL_OF_EXPRESSION)
         else:
             code = self._random.choice(forms.PLPGSQL_OF_QUERY) if inner.use.startswith(("SELECT", "WITH")) else "@s;"
         while self._chance(0.3):
