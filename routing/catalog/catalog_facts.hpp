@@ -63,6 +63,8 @@ struct catalog_facts {
     bool code_is_analyzed = false;
     /// It also leaves no session state other than sequence values.
     bool code_is_clean = false;
+    /// Some of it is dynamic SQL. Its analysis spares checks, but moves no read to a standby.
+    bool runs_dynamic_sql = false;
     /// Some of it may advance a sequence.
     bool code_takes_numbers = false;
     /// None of it writes rows.

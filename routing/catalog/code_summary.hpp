@@ -40,6 +40,8 @@ inline constexpr unsigned computes_local_name = 1U << 18U;
 inline constexpr unsigned catches_read_only_error = 1U << 19U;
 /// Reads what a write can change without naming it: a catalog, a foreign table, a large object.
 inline constexpr unsigned reads_beyond_tables = 1U << 20U;
+/// Runs dynamic SQL whose statements are known.
+inline constexpr unsigned runs_dynamic_sql = 1U << 21U;
 }  // namespace effect
 
 /// What a statement does to a relation besides reading it, as bits. The first four are those of
@@ -64,6 +66,7 @@ struct name_use {
         field,  ///< t.f, which may be the call f(t).
         operator_,
         type,
+        text_builder,  ///< A built-in that makes dynamic SQL, unless a user has overloaded it.
     };
     kind what = kind::relation;
     std::string schema;  ///< Empty if the name is not qualified.

@@ -2,13 +2,11 @@
 
 #include "core/base/ascii.hpp"
 #include "routing/catalog/native_effects.hpp"
-#include "routing/sql/analyze.hpp"
 #include "routing/sql/builtin_functions.hpp"
+#include "routing/sql/code_facts.hpp"
 #include "routing/sql/custom_settings.hpp"
 #include "routing/sql/lexer.hpp"
-#include "routing/sql/plpgsql.hpp"
 #include "routing/sql/set_config.hpp"
-#include "routing/sql/transaction_time.hpp"
 
 #include <algorithm>
 #include <array>
@@ -77,20 +75,6 @@ void add_body_statement(const statement_facts& statement, code_summary& into)
         into.add_setting(statement.name, statement.change != setting_change::set);
 }
 
-/// Returns true if standard_conforming_strings decides where a string ends.
-bool has_ambiguous_string(std::string_view source)
-{
-    if (!source.contains("\\'")) return false;
-    lexer tokens{source};
-    for (auto each = tokens.next(); each.kind != token_kind::end; each = tokens.next()) {
-        const auto at = static_cast<std::size_t>(each.text.data() - source.data());
-        const bool has_escapes =
-            at > 1 && lower_case(source[at - 1]) == 'e' && !is_word_part(source[at - 2]);
-        if (each.text.starts_with('\'') && !has_escapes && each.text.contains("\\'")) return true;
-    }
-    return false;
-}
-
 /// Returns true if a PL/pgSQL block may have a handler for SQLSTATE 25006.
 bool may_catch_read_only_error(std::string_view source)
 {
@@ -122,27 +106,33 @@ void add_hints(std::string_view source, code_summary& into)
     }
 }
 
+void add_builder(const std::string& name, code_summary& into)
+{
+    into.names.push_back({name_use::kind::text_builder, {}, name, 0, true});
+}
+
 }  // namespace
+
+void add_code_facts(const code_facts& code, code_summary& into)
+{
+    if (!code.is_complete) into.effects |= effect::unknown;
+    if (code.has_dynamic_sql) into.effects |= effect::runs_dynamic_sql;
+    if (code.has_time_literal) into.effects |= effect::reads_transaction_time;
+    if (code.opens_cursor) into.effects |= effect::uses_cursor;
+    for (const auto& each : code.body.statements) add_body_statement(each, into);
+    for (const auto& each : code.builders) add_builder(each, into);
+}
 
 void add_function_body(std::string_view language, std::string_view source, code_summary& into)
 {
-    std::optional<plpgsql_parts> parts;
-    if (language == "plpgsql") parts = split_plpgsql(source);
-    if (language == "sql") parts.emplace().statements.emplace_back(source);
-    if (!parts || parts->has_dynamic_sql || has_ambiguous_string(source))
-        into.effects |= effect::unknown;
+    const auto code = read_code(language, source);
+    add_code_facts(code, into);
     if (language == "plpgsql" && may_catch_read_only_error(source))
         into.effects |= effect::catches_read_only_error;
-    if (may_have_time_literal(source)) into.effects |= effect::reads_transaction_time;
-    if (parts) {
-        if (parts->opens_cursor) into.effects |= effect::uses_cursor;
-        analyzer parser{{}};
-        for (const auto& sql : parts->statements) {
-            const auto facts = parser.analyze(sql);
-            for (const auto& each : facts.statements) add_body_statement(each, into);
-        }
-    }
-    if ((into.effects & effect::unknown) != 0) add_hints(source, into);
+    if ((into.effects & effect::unknown) != 0)
+        add_hints(source, into);
+    else if (code.has_dynamic_sql && scan_settings(source).reads_server_state)
+        into.effects |= effect::reads_server_state;
 }
 
 }  // namespace pgtorii::routing

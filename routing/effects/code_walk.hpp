@@ -101,6 +101,7 @@ private:
     void add_overloads(const name_use& use, const std::vector<oid>& functions,
                        const call_context& context);
     void add_domain_casts(const name_use& use, const call_context& context);
+    void add_text_builder(const name_use& use, const call_context& context);
     void reach_waiting_casts();
 
     catalog_store& store_;

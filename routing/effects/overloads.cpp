@@ -163,6 +163,26 @@ void code_walk::add_domain_casts(const name_use& use, const call_context& contex
     }
 }
 
+/// The text of dynamic SQL is not known if a user's operator may take the place of the built-in
+/// one.
+void code_walk::add_text_builder(const name_use& use, const call_context& context)
+{
+    const auto resolve_as = [&](name_use::kind what) {
+        return names_.resolve({what, use.schema, use.name, 0, true}, scopes_[context.scope])
+            .objects;
+    };
+    // Each operand is a text or an untyped constant, for which PostgreSQL prefers text. The entry
+    // of a built-in function has no arguments.
+    const auto takes_texts = [this](oid function) {
+        constexpr oid text = 25;
+        const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
+        return entry && (entry->arguments.empty() || entry->arguments.front() == text) &&
+               (entry->arguments.size() != 2 || entry->arguments.back() == text);
+    };
+    if (std::ranges::any_of(resolve_as(name_use::kind::operator_), takes_texts))
+        add_effects(effect::unknown, context);
+}
+
 /// A cast to a type counts only if the statement has a value of its source type: any "=" may
 /// compare geometries, for example, but few statements have a topogeometry, whose cast runs dynamic
 /// SQL.

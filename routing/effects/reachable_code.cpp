@@ -38,8 +38,8 @@ unsigned effects_of_coercion(unsigned effects)
 {
     using namespace effect;
     if ((effects & sets_state) == 0) effects &= ~unknown;
-    return effects &
-           ~(varies | reads_setting | reads_server_state | reads_unknown | reads_transaction_time);
+    return effects & ~(varies | reads_setting | reads_server_state | reads_unknown |
+                       reads_transaction_time | runs_dynamic_sql);
 }
 
 }  // namespace
@@ -71,7 +71,8 @@ void code_walk::add_effects(unsigned effects, const call_context& context)
     if (context.is_coercion) effects = effects_of_coercion(effects);
     const auto has = [effects](unsigned any) { return (effects & any) != 0; };
     effects_ |= effects;
-    if (has(unknown | leaves_state | advances_sequence | reads_sequence | writes_unknown) ||
+    if (has(unknown | leaves_state | advances_sequence | reads_sequence | writes_unknown |
+            runs_dynamic_sql) ||
         (context.from == origin::write && has(needs_primary)))
         note_user_code(context);
     facts_.folds_settings |= context.is_in_immutable && has(reads_setting);
@@ -88,7 +89,7 @@ void code_walk::add_effects(unsigned effects, const call_context& context)
     facts_.asks_of_server |= has(reads_server_state);
     facts_.reads_transaction_time |= has(reads_transaction_time);
     facts_.uses_cursor |= has(uses_cursor);
-    facts_.may_answer_otherwise |= has(varies | unknown);
+    facts_.may_answer_otherwise |= has(varies | unknown | runs_dynamic_sql);
 }
 
 void code_walk::add_code(const code_summary& code, const call_context& context, unsigned except)
@@ -138,6 +139,7 @@ void code_walk::add_name(const name_use& use, const call_context& context)
 {
     using enum name_use::kind;
     if (!context.is_in_query && !used_names_.emplace(use, context).second) return;
+    if (use.what == text_builder) return add_text_builder(use, context);
     has_truncated_name_ |= environment_ && !environment_->is_utf8 && may_be_truncated(use);
     const auto found = names_.resolve(use, scopes_[context.scope]);
     if (use.what == function && found.builtin_volatility != 0)
@@ -364,6 +366,7 @@ void code_walk::finish()
     facts_.reads_are_known = !has(unknown | reads_unknown);
     facts_.code_is_analyzed = !has(unknown);
     facts_.code_is_clean = !has(unknown | leaves_state);
+    facts_.runs_dynamic_sql = has(runs_dynamic_sql);
     facts_.code_is_read_only = !code_writes_ && !has(unknown | writes_unknown);
     facts_.code_creates_table = code_creates_table_;
     facts_.code_takes_numbers = has(advances_sequence) || (code_writes_ && facts_.numbers_rows);
@@ -374,7 +377,8 @@ void code_walk::finish()
     // If the code catches a standby's read-only error, pgtorii cannot know to retry on the primary.
     facts_.calls_volatile_function |=
         has(catches_read_only_error) && has(is_volatile) &&
-        (!facts_.code_is_read_only || has(advances_sequence | locks_rows | runs_ddl));
+        (!facts_.code_is_read_only ||
+         has(advances_sequence | locks_rows | runs_ddl | runs_dynamic_sql));
     facts_.omits_overloads = !std::ranges::all_of(
         waiting_overloads_, [this](const auto& each) { return visited_.contains(each.second); });
     facts_.version = names_.version();

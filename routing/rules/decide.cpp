@@ -323,7 +323,8 @@ reason functions(const question& asked)
     const bool may_set =
         found.leaves(statement_effects::set_by_code) ||
         ((asked.session.in_transaction || asked.session.in_pipeline || is_unvouched) &&
-         found.leaves(statement_effects::anything));
+         (found.leaves(statement_effects::anything) ||
+          (found.runs_code && catalog->runs_dynamic_sql)));
     return may_set ? reason::writing_function : reason::read_balanced;
 }
 

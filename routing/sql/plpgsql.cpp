@@ -19,6 +19,7 @@ class token_run {
 public:
     explicit token_run(std::span<const token> tokens) : tokens_(tokens) {}
 
+    std::span<const token> tokens() const { return tokens_; }
     bool is_empty() const { return tokens_.empty(); }
     bool has_name_at(std::size_t position) const
     {
@@ -104,8 +105,13 @@ private:
     void add_query(token_run query)
     {
         if (!query.skip({"execute"})) return parts_.statements.push_back(query.text());
-        parts_.has_dynamic_sql = true;
-        add_expression(query.take_until({"into", "using"}));
+        const auto command = query.take_until({"into", "using"});
+        auto dynamic = evaluate_dynamic_sql(command.tokens());
+        if (!dynamic || !dynamic->builders.empty()) add_expression(command);
+        if (dynamic)
+            parts_.dynamic_statements.push_back(*std::move(dynamic));
+        else
+            parts_.has_hidden_sql = true;
         query.take_until({"using"});
         if (query.skip({"using"})) add_expression(query.take_until({"into"}));
     }

@@ -1,5 +1,7 @@
 #pragma once
 
+#include "routing/sql/dynamic_sql.hpp"
+
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,7 +13,8 @@ namespace pgtorii::routing {
 struct plpgsql_parts {
     /// Its SQL statements, and a SELECT for each expression and for the type of each variable.
     std::vector<std::string> statements;
-    bool has_dynamic_sql = false;
+    std::vector<dynamic_sql> dynamic_statements;
+    bool has_hidden_sql = false;  ///< It executes a text that is only known at run time.
     bool opens_cursor = false;
 };
 

@@ -250,7 +250,7 @@ def test_a_lock_is_released_where_it_was_taken(cluster):
         run(client, "DISCARD ALL")
 
     plain = "RETURN pg_advisory_unlock(1)"
-    hidden = "DECLARE done bool; BEGIN EXECUTE 'SELECT pg_advisory' || '_unlock(1)' INTO done; RETURN done; END"
+    hidden = "DECLARE done bool; BEGIN EXECUTE concat('SELECT pg_adv', 'isory_unlock(1)') INTO done; RETURN done; END"
     play(cluster, run_case, DIRECT | SESSIONS, {"a stable function": ("STABLE", plain, "SELECT release(t) FROM t")})
     play(cluster, run_case, DIRECT | SESSIONS, {"a listed column": ("VOLATILE", hidden, "SELECT t.release FROM t")},
          write_function_list="release")

@@ -396,7 +396,7 @@ def test_a_shared_statement_is_not_read_in_the_time_zone_of_another_session(clus
 def test_a_pin_by_a_standby_shows_no_names_of_others(cluster):
     """The primary's link has come with the standby's and has nothing of the session, so it can be exchanged."""
     cluster.primary.run("CREATE FUNCTION port() RETURNS int STABLE LANGUAGE plpgsql AS"
-                        " $$ DECLARE p int; BEGIN EXECUTE 'SELECT inet_server_port()' INTO p; RETURN p; END $$")
+                        " $$ DECLARE p int; BEGIN EXECUTE lower('SELECT inet_server_port()') INTO p; RETURN p; END $$")
     cluster.wait_for_replay()
     standby = str(cluster.servers[1].port)
     read = query("SELECT current_setting('own.setting', true) FROM place FOR UPDATE")

@@ -22,7 +22,7 @@ def prepare(cluster):
                 "INSERT INTO counters SELECT 'c' || i, 0 FROM generate_series(0, 20) i;"
                 "CREATE FUNCTION write_it(n int) RETURNS int LANGUAGE sql AS 'INSERT INTO seen VALUES (n) RETURNING n';"
                 "CREATE FUNCTION sly(n int) RETURNS int LANGUAGE plpgsql STABLE AS"
-                " $$ DECLARE r int; BEGIN EXECUTE 'SELECT write_it($1)' INTO r USING n; RETURN r; END $$")
+                " $$ DECLARE r int; BEGIN EXECUTE lower('SELECT write_it($1)') INTO r USING n; RETURN r; END $$")
 
 
 @contextlib.contextmanager

@@ -22,7 +22,7 @@ OBJECTS = """
     CREATE TABLE app.p2 PARTITION OF app.p FOR VALUES IN (2);
     CREATE TABLE app.base (i int); CREATE TABLE app.heir () INHERITS (app.base);
     CREATE POLICY rule ON app.t USING (true);
-    CREATE FUNCTION app.hidden() RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE 'UPDATE ' || 't SET i = 1'; END$$;
+    CREATE FUNCTION app.hidden() RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE 'UPDATE t SET i = ' || 1; END$$;
     CREATE FUNCTION app.wipe() RETURNS void LANGUAGE sql AS 'TRUNCATE app.t'"""
 
 

@@ -340,7 +340,7 @@ def test_transactions_survive_a_switchover_and_begin_on_the_next_primary_after_a
 def test_unknown_code_is_not_repeated_on_the_next_primary():
     with scenario() as (servers, gate), gate.wire() as client:
         servers[0].run("DROP TABLE IF EXISTS t;" + TABLE + """CREATE OR REPLACE FUNCTION slow() RETURNS void
-            LANGUAGE plpgsql AS $$ BEGIN EXECUTE 'SELECT pg_' || 'sleep(20)'; END $$""")
+            LANGUAGE plpgsql AS $$ BEGIN EXECUTE concat('SELECT pg_', 'sleep(20)'); END $$""")
         run(client, *WARM_UP)
         send_with_begin(client, wire.query("SELECT slow()"))
         harness.wait_until(lambda: servers[0].count_backends("wait_event = 'PgSleep'"), "the function runs")

@@ -57,7 +57,7 @@ def test_an_implicit_currval_never_returns_another_sessions_value(cluster):
 
 
 def test_the_function_lists_do_not_vouch_for_unknown_code_behind_a_name(cluster):
-    lock = "DECLARE got boolean; BEGIN EXECUTE 'SELECT pg_try_advisory' || '_lock(7)' INTO got; RETURN got; END"
+    lock = "DECLARE got bool; BEGIN EXECUTE concat('SELECT pg_try_adv', 'isory_lock(7)') INTO got; RETURN got; END"
     cluster.run(function("unseen(int) RETURNS boolean", lock) + "CREATE VIEW unseen_view AS SELECT unseen(1);"
                 "CREATE OPERATOR @@! (FUNCTION = unseen, RIGHTARG = int)")
     with (Gate(cluster, weights=(0, 1), write_function_list="unseen") as gate, cluster.primary.session() as holder):

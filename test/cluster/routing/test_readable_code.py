@@ -1,0 +1,53 @@
+"""DO blocks and dynamic SQL whose statements are known need no check on the server, and hide no effect."""
+
+import stage as stages
+from server_cost import Meter
+from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER_TABLE, DIRECT, NO_CATALOG_CHECKS, ON_PRIMARY, READ, SESSIONS,
+                   TRANSACTIONS, UNCACHED, expect, play, run)
+
+STANDBYS = 1
+prepare = stages.prepare
+
+WRITE = "UPDATE t SET v = v + 1"
+LOG = "CREATE TABLE log (v int CHECK (v > 0), id int GENERATED ALWAYS AS IDENTITY, at timestamptz DEFAULT now());"
+ENTER = "CREATE FUNCTION enter(s text) RETURNS text LANGUAGE sql AS $$SELECT set_config('search_path', s, false)$$;"
+
+
+def function(body: str, clauses: str = "") -> str:
+    """Returns the SQL that creates f(name), which returns the variable r."""
+    return (f"CREATE FUNCTION f(name text) RETURNS int LANGUAGE plpgsql {clauses}"
+            f" AS $$DECLARE r int; BEGIN {body}; RETURN r; END$$;")
+
+
+def trigger(table: str, event: str, body: str) -> str:
+    return (f"CREATE FUNCTION on_{table}() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {body}; RETURN NEW; END$$;"
+            f"CREATE TRIGGER fired AFTER {event} ON {table} FOR EACH ROW EXECUTE FUNCTION on_{table}('log');")
+
+
+def costs_no_check(stage, definitions, request):
+    stage.define(COUNTER_TABLE + definitions)
+    meter = Meter(stage)
+    client = stage.client(user="app")
+    cost = meter.steady_cost(lambda: meter.run(client, request))
+    assert not cost.statements, cost
+
+
+# EXECUTE of a constant -----------------------------------------------------------------------------------------------
+
+def test_execute_of_a_constant_costs_no_check(cluster):
+    play(cluster, costs_no_check, UNCACHED, {
+        "a read": (function("EXECUTE 'SELECT v FROM t WHERE v > $1' INTO r USING 0"), "SELECT f('')"),
+    }, variants={"two writes": (function(f"EXECUTE '{WRITE};' || $q${WRITE}$q$"), "SELECT f('')")})
+
+
+def test_execute_of_a_constant_moves_no_read_to_a_standby_or_into_the_cache(cluster):
+    def run_case(stage):
+        stage.define(function("EXECUTE 'SELECT 1' INTO r", "IMMUTABLE"))
+        client = stage.client()
+        stage.warm_up(client, "SELECT 1")
+        assert not any(stage.is_hit(client, "SELECT f('')") for _ in range(stages.READ_COUNT))
+        run(client, "BEGIN READ ONLY")
+        expect(client, "SELECT inet_server_port()", str(cluster.standbys[0].port))
+        expect(client, "SELECT inet_server_port() * f('')", str(cluster.primary.port))
+
+    play(cluster, run_case, stages.CACHED_SESSIONS, weights=(0, 1), **NO_CATALOG_CHECKS)
