@@ -179,7 +179,7 @@ void add_names(const statement_facts& statement, code_summary& into)
 bool has_no_catalog_names(const query_facts& text)
 {
     return std::ranges::all_of(text.statements, [](const statement_facts& each) {
-        return (each.utility == utility_kind::none || is_shared_object_ddl(each)) &&
+        return (each.utility == utility_kind::none || is_shared_object_ddl(each)) && !each.block &&
                !each.names_objects && each.relations.empty() && each.functions.empty() &&
                each.operators.empty() && !each.uses_types() && each.fields.empty() &&
                each.symbols.empty();

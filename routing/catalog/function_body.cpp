@@ -31,7 +31,8 @@ unsigned effects_of_utility(const statement_facts& statement)
 unsigned effects_of_kind(const statement_facts& statement)
 {
     using enum statement_kind;
-    if (statement.effects_unknown || !statement.executed.empty()) return effect::unknown;
+    if (statement.effects_unknown || statement.block || !statement.executed.empty())
+        return effect::unknown;
     if (statement.utility != utility_kind::none) return effects_of_utility(statement);
     if (statement.has_into) return effect::unknown;
     switch (statement.kind) {

@@ -6,8 +6,6 @@
 
 namespace pgtorii::routing {
 
-struct code_facts;
-
 /// Adds the direct effects of analyzed code, and the names that it uses.
 void add_code_facts(const code_facts& code, code_summary& into);
 

@@ -81,6 +81,7 @@ private:
     void add_unresolved(const name_use& use, const call_context& context);
     void add_defaults(const code_summary& code, unsigned events, const call_context& context);
     void add_written(const relation_entry& relation, const call_context& context);
+    void add_block(const code_facts& block);
     void visit_relation(const object_visit& visit);
     void visit_writes(const object_visit& visit);
     void visit_function(const object_visit& visit);

@@ -1,5 +1,6 @@
 #include "routing/effects/reachable_code.hpp"
 
+#include "routing/catalog/function_body.hpp"
 #include "routing/catalog/native_effects.hpp"
 #include "routing/effects/code_walk.hpp"
 #include "routing/sql/builtin_names.hpp"
@@ -317,6 +318,19 @@ void code_walk::visit_function(const object_visit& visit)
     add_code(function->code, with_scope(inner, function->search_path, function->user));
 }
 
+/// Adds the body of a DO, like that of a procedure.
+void code_walk::add_block(const code_facts& block)
+{
+    code_summary code;
+    add_code_facts(block, code);
+    auto context = call_context{}.below(origin::call);
+    add_effects(effect::varies | effect::is_volatile, context);
+    note_user_code(context);
+    has_user_function_ = true;
+    context.is_in_function = true;
+    add_code(code, context);
+}
+
 void code_walk::visit_type(const object_visit& visit)
 {
     const auto* const type = names_.find<type_entry>({visit.kind, visit.object});
@@ -433,6 +447,9 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     });
     facts_.names_no_permanent_relation = true;
     add_code(code, {});
+    for (const auto& each : text.statements) {
+        if (each.block) add_block(*each.block);
+    }
     reach_waiting_casts();
     while (!pending_.empty()) {
         const auto visit = pending_.back();

@@ -36,7 +36,7 @@ bool may_name_user_objects(const statement_facts& facts)
     const auto may_be_user_defined = [](std::string_view name) {
         return !name.starts_with("pg_catalog.");
     };
-    return facts.asks_functions || !facts.operators.empty() || facts.uses_types() ||
+    return facts.asks_functions || facts.block || !facts.operators.empty() || facts.uses_types() ||
            !facts.targets.empty() || !facts.fields.empty() || !facts.symbols.empty() ||
            std::ranges::any_of(facts.relations, may_be_user_defined);
 }
@@ -263,9 +263,18 @@ statement_effects effects_of_maintenance(const statement_facts& facts, const cat
     return found;
 }
 
+/// A DO has either proven effects or wholly unknown ones, which pin_unknown_functions = trust does
+/// not cover.
+statement_effects effects_of_block(const statement_facts& facts, const catalog_facts* catalog)
+{
+    const auto found = effects_of_query(facts, catalog);
+    return found.uncertainty == uncertainty::none ? found : statement_effects{};
+}
+
 statement_effects effects_by_kind(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.effects_unknown) return {};
+    if (facts.block) return effects_of_block(facts, catalog);
     if (facts.utility != utility_kind::none) return effects_of_utility(facts, catalog);
     if (evaluates(facts.kind)) return effects_of_query(facts, catalog);
     auto found = statement_effects::harmless();

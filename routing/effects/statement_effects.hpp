@@ -31,7 +31,7 @@ enum class uncertainty : std::uint8_t {
     function,       ///< A function that the statement calls may leave session state.
     unseen_function,  ///< Like `function`, but it may also compute a custom setting's name.
     unparsed,         ///< A single data statement that the parser has refused.
-    hidden_text,      ///< DO, a query given as a string, or other text that was not analyzed.
+    hidden_text,      ///< A DO or a query given as a string, whose effects are not proven.
 };
 
 /// Returns true if no user code is known to run, although that cannot be ruled out.

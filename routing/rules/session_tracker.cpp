@@ -120,7 +120,7 @@ void session_tracker::note_end(const statement_facts& facts, bool writes)
     const bool ends_savepoint =
         facts.kind == sk::release_savepoint || facts.kind == sk::rollback_to_savepoint;
     const bool may_allow_writes = ends_transaction(facts.kind) || facts.effects_unknown ||
-                                  (ends_savepoint && !is_read_only_at_top_) ||
+                                  facts.block || (ends_savepoint && !is_read_only_at_top_) ||
                                   facts.begin_read_write || facts.name == "transaction_read_only";
     if (may_allow_writes) is_read_only_ = false;
     if (facts.kind == sk::set_transaction && facts.name == "transaction" && facts.begin_read_only)

@@ -2,11 +2,14 @@
 
 #include "core/base/ascii.hpp"
 #include "routing/sql/analyze.hpp"
+#include "routing/sql/custom_settings.hpp"
+#include "routing/sql/dollar_tags.hpp"
 #include "routing/sql/lexer.hpp"
 #include "routing/sql/plpgsql.hpp"
 #include "routing/sql/transaction_time.hpp"
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <utility>
 
@@ -48,6 +51,43 @@ code_facts analyze_parts(const plpgsql_parts& parts, std::string_view source)
     return code;
 }
 
+/// Returns true if each statement of a text begins like one that read_block() accepts. That spares
+/// the parser all DDL, and ends the recursion of nested blocks.
+bool has_only_block_commands(std::string_view sql)
+{
+    constexpr auto words =
+        std::to_array<std::string_view>({"select", "insert", "update", "delete", "merge", "with",
+                                         "values", "table", "(", "call", "lock", "notify", ";"});
+    lexer tokens{sql};
+    bool is_first = true;
+    for (auto each = tokens.next(); each.kind != token_kind::end; each = tokens.next()) {
+        const auto is_word = [&each](auto word) { return equals_ignoring_case(each.text, word); };
+        if (is_first && std::ranges::none_of(words, is_word)) return false;
+        is_first = each.text == ";";
+    }
+    return true;
+}
+
+/// The names in a block are not converted from the client's encoding.
+bool has_non_ascii_name(const statement_facts& statement)
+{
+    const auto is_non_ascii = [](std::string_view name) {
+        return std::ranges::any_of(name, is_high);
+    };
+    const auto lists = {&statement.relations, &statement.functions, &statement.operators,
+                        &statement.cast_types, &statement.fields};
+    return std::ranges::any_of(
+        lists, [&](const auto* names) { return std::ranges::any_of(*names, is_non_ascii); });
+}
+
+bool is_plain_in_block(const statement_facts& statement)
+{
+    return statement.kind != statement_kind::unparsed && !statement.has_into &&
+           statement.set_config_calls.empty() && !statement.takes_advisory_lock &&
+           !statement.tells_numbers && !statement.runs_texts && !statement.lists_statements &&
+           !has_non_ascii_name(statement);
+}
+
 }  // namespace
 
 code_facts read_code(std::string_view language, std::string_view source)
@@ -59,6 +99,28 @@ code_facts read_code(std::string_view language, std::string_view source)
     code_facts unknown;
     unknown.has_time_literal = may_have_time_literal(source);
     return unknown;
+}
+
+std::shared_ptr<const code_facts> read_block(std::string_view source)
+{
+    constexpr std::size_t block_bytes_max = 16UL * 1024;  // a worker waits for the analysis
+    if (source.size() > block_bytes_max || has_ambiguous_dollar_tag(source)) return nullptr;
+    const auto parts = split_plpgsql(source);
+    if (!parts || parts->has_hidden_sql ||
+        !std::ranges::all_of(parts->statements, has_only_block_commands) ||
+        !std::ranges::all_of(parts->dynamic_statements, has_only_block_commands,
+                             &dynamic_sql::text) ||
+        std::ranges::any_of(parts->dynamic_statements, has_ambiguous_dollar_tag,
+                            &dynamic_sql::text))
+        return nullptr;
+    auto code = analyze_parts(*parts, source);
+    if (!code.is_complete || !std::ranges::all_of(code.body.statements, is_plain_in_block))
+        return nullptr;
+    // A routine may execute its argument, which then holds the only hint at a setting's name.
+    if (std::ranges::any_of(code.body.statements, &statement_facts::calls_unknown_function) &&
+        (scan_settings(source).changes_session || sets_custom_setting(source)))
+        return nullptr;
+    return std::make_shared<const code_facts>(std::move(code));
 }
 
 }  // namespace pgtorii::routing

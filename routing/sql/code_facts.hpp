@@ -2,13 +2,14 @@
 
 #include "routing/sql/statement_facts.hpp"
 
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace pgtorii::routing {
 
-/// What the source of a function tells.
+/// What the source of a function or a DO block tells.
 struct code_facts {
     /// Its statements and expressions, including dynamic SQL whose text is known.
     query_facts body;
@@ -21,5 +22,9 @@ struct code_facts {
 
 /// Analyzes code in SQL or PL/pgSQL. The facts of code in another language are not complete.
 code_facts read_code(std::string_view language, std::string_view source);
+
+/// Analyzes the body of a DO in PL/pgSQL. Returns null unless it only reads and changes rows, calls
+/// routines, locks tables or notifies: anything else needs a check on the server anyway.
+std::shared_ptr<const code_facts> read_block(std::string_view source);
 
 }  // namespace pgtorii::routing

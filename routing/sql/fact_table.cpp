@@ -1,5 +1,7 @@
 #include "routing/sql/fact_table.hpp"
 
+#include "routing/sql/code_facts.hpp"
+
 #include "core/base/always_assert.hpp"
 
 #include <cstring>
@@ -62,6 +64,7 @@ std::size_t bytes_of(const query_facts& facts)
         }
         for (const auto& each : statement.assignments) total += sizeof each + each.sql.capacity();
         if (statement.inner) total += bytes_of(*statement.inner);
+        if (statement.block) total += bytes_of(statement.block->body);
     }
     for (const auto& variant : {facts.if_assigned, facts.if_local, facts.if_named})
         total += variant ? bytes_of(*variant) : 0;

@@ -130,6 +130,7 @@ struct assignment {
     std::string date_style{};  ///< The value, if the setting is DateStyle.
 };
 
+struct code_facts;
 struct query_facts;
 
 /// What the text of one statement tells. Depends on the text alone, so it is cached.
@@ -168,7 +169,7 @@ struct statement_facts {
     bool takes_advisory_lock = false;
     bool holds_cursor = false;  ///< DECLARE ... WITH HOLD.
     bool effects_unknown =
-        false;  ///< May have session effects that the text does not show (DO, CALL, unparsed ...).
+        false;  ///< May have session effects that the text does not show (DO, unparsed ...).
     bool lists_statements = false;  ///< Reads which prepared statements the session has.
     bool runs_texts = false;        ///< Calls a builtin function that runs what its argument names.
     bool takes_numbers = false;     ///< nextval, setval: what currval tells is session state.
@@ -275,6 +276,9 @@ struct statement_facts {
     /// Of PREPARE the facts of the statement that it prepares, of EXPLAIN (ROUTE) of the one that
     /// it explains; else null.
     std::shared_ptr<const query_facts> inner;
+    /// The body of a DO that is judged like the CALL of a procedure; see read_block(). Any other DO
+    /// has `effects_unknown`.
+    std::shared_ptr<const code_facts> block;
 };
 
 /// What one Query or Parse text tells: its statements in order. Immutable and shared between

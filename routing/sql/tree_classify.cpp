@@ -2,6 +2,7 @@
 
 #include "core/base/ascii.hpp"
 #include "routing/sql/builtin_names.hpp"
+#include "routing/sql/code_facts.hpp"
 #include "routing/sql/kind_table.hpp"
 #include "routing/sql/statement_reader.hpp"
 #include "routing/sql/text_outline.hpp"
@@ -71,6 +72,26 @@ std::string listed_value(const tree_object& set)
     for (const tree_element each : arguments)
         list.append(list.empty() ? "" : ", ").append(constant_text(each));
     return list;
+}
+
+/// Returns the analyzed body of a DO, or null.
+std::shared_ptr<const code_facts> block_of(const tree_object& node)
+{
+    tree_array options;
+    if (node["args"].get(options) != simdjson::SUCCESS) return nullptr;
+    std::string_view source;
+    for (const tree_element item : options) {
+        tree_object option;
+        std::string_view value;
+        if (item["DefElem"].get(option) != simdjson::SUCCESS ||
+            option["arg"]["String"]["sval"].get(value) != simdjson::SUCCESS)
+            return nullptr;
+        if (text_in(option, "defname") == "as")
+            source = value;
+        else if (value != "plpgsql")
+            return nullptr;
+    }
+    return read_block(source);
 }
 
 }  // namespace
@@ -287,9 +308,10 @@ void statement_reader::classify(std::string_view type, const tree_object& node)
         if (number_in(node, "mode") <= lock_mode_row_share) facts_.destination = destination::all;
         break;
     case sk::call:
-        // The catalog knows a procedure as it knows a function; nobody knows what stands in a DO.
         facts_.writes_unknown = true;
-        (type == "CallStmt" ? facts_.calls_unknown_function : facts_.effects_unknown) = true;
+        if (type == "DoStmt") facts_.block = block_of(node);
+        facts_.effects_unknown = type == "DoStmt" && !facts_.block;
+        facts_.calls_unknown_function = !facts_.effects_unknown;
         break;
     default: break;
     }
@@ -359,6 +381,7 @@ void statement_reader::finish_targets()
 void statement_reader::read(std::string_view type, const tree_object& node)
 {
     classify(type, node);
+    if (facts_.block) return;  // its strings have been read as code
     walk_statement(type, node);
     finish();
     facts_.altered = altered_relations(type, node);

@@ -19,7 +19,7 @@ using sk = statement_kind;
 bool ignores_constants(const statement_facts& facts)
 {
     switch (facts.kind) {
-    case sk::call: return facts.calls_unknown_function && !facts.calls_set_config;  // not DO
+    case sk::call: return !facts.effects_unknown && !facts.block && !facts.calls_set_config;
     case sk::select:
     case sk::insert:
     case sk::update:

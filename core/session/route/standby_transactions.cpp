@@ -73,7 +73,7 @@ bool may_use_any_table(session_state& session, const routing::query_facts_ptr& f
     const auto query = query_run_by(session, facts);
     const auto* const catalog = routing::needs_catalog(*query) ? facts_of(session, query) : nullptr;
     const auto hides_tables = [](const routing::statement_facts& each) {
-        return each.effects_unknown || each.runs_texts;
+        return each.effects_unknown || each.block || each.runs_texts;
     };
     return std::ranges::any_of(query->statements, hides_tables) ||
            (catalog && !catalog->reads_are_known);

@@ -222,7 +222,7 @@ def test_the_literal_now_prevents_caching_only_as_a_whole_word(cluster):
 def test_hits_resume_after_unknown_code(cluster):
     for settings in (CACHE_SETTINGS, {**CACHE_SETTINGS, "backend_clustering_mode": "raw", "waits": False}):
         with Gate(cluster, **settings) as gate, gate.wire() as client:
-            for sql in ("DO 'BEGIN END'", "SELECT bump()"):
+            for sql in ("DO $$BEGIN EXECUTE 'SELECT ' || 1; END$$", "SELECT bump()"):
                 for steps in (DRIVER_READS[-1], DRIVER_READS[3], DRIVER_READS[0],
                               [query("BEGIN"), *DRIVER_READS[3], query("COMMIT")]):
                     client.query(sql)

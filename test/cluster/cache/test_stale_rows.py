@@ -387,7 +387,7 @@ def test_checks_of_the_catalog_need_no_set_config(cluster):
         stage.define("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC")
         stage.callback(stage.define, "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
         client = stage.client(user="app")
-        run(client, "DO 'BEGIN UPDATE t SET v = 2; END'")
+        run(client, "DO $$BEGIN EXECUTE 'UPDATE t SET v = ' || 2; END$$")
         stage.warm_up(client, READ)
         run(client, "INSERT INTO other VALUES (1)")
         assert stage.is_hit(client, READ)

@@ -50,12 +50,12 @@ KNOWN_WRITES = [[f"INSERT INTO {table} VALUES (#)"]
           ["UPDATE parent SET n = #"], ["UPDATE keys SET n = #"], ["SELECT put(#)"], ["SELECT setval('counter', #)"],
           ["WITH w AS (INSERT INTO audited VALUES (#)) INSERT INTO parted VALUES (#)"],
           ["EXPLAIN ANALYZE INSERT INTO plain VALUES (#)"],
-          ["PREPARE w# AS INSERT INTO audited VALUES (#)", "EXECUTE w#"],
+          ["PREPARE w# AS INSERT INTO audited VALUES (#)", "EXECUTE w#"], ["DO 'BEGIN UPDATE keys SET n = #; END'"],
           ["BEGIN", "INSERT INTO plain VALUES (#)", "UPDATE keys SET n = #", "COMMIT"],
           ["BEGIN", "INSERT INTO child VALUES (#)", "COMMIT AND CHAIN", "ROLLBACK"],
           ["BEGIN", "SET LOCAL synchronous_commit = off", "INSERT INTO plain VALUES (#)", "COMMIT"]]
 OTHER_WRITES = [
-    ["CALL put_and_commit(#)"], ["DO 'BEGIN UPDATE keys SET n = #; END'"], ["TRUNCATE parted"],
+    ["CALL put_and_commit(#)"], ["DO $$BEGIN EXECUTE 'UPDATE keys SET n = ' || #; END$$"], ["TRUNCATE parted"],
     ["INSERT INTO plain VALUES (#)", "REFRESH MATERIALIZED VIEW summary"], ["SELECT lo_put(4242, 0, '#')"],
     ["BEGIN", "INSERT INTO audited VALUES (#)", "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'"],
     ["CREATE OR REPLACE VIEW constant AS SELECT # AS n"], ["ALTER ROLE viewer CONNECTION LIMIT #"],

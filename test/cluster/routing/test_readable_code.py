@@ -51,3 +51,35 @@ def test_execute_of_a_constant_moves_no_read_to_a_standby_or_into_the_cache(clus
         expect(client, "SELECT inet_server_port() * f('')", str(cluster.primary.port))
 
     play(cluster, run_case, stages.CACHED_SESSIONS, weights=(0, 1), **NO_CATALOG_CHECKS)
+
+
+# DO ------------------------------------------------------------------------------------------------------------------
+
+def test_a_block_costs_no_check(cluster):
+    play(cluster, costs_no_check, UNCACHED, {"a write": ("", f"DO $$BEGIN {WRITE}; END$$")}, variants={
+        "a call and a handler": (function("r := 1"), "DO $$BEGIN PERFORM f(''); EXCEPTION WHEN others THEN END$$"),
+        "the extended protocol": ("", (f"DO 'BEGIN {WRITE}; END' LANGUAGE plpgsql",))})
+
+
+def test_a_block_invalidates_only_the_results_of_its_tables(cluster):
+    def run_case(stage):
+        stage.define(COUNTER_TABLE + LOG)
+        client, block = stage.client(), f"DO $$BEGIN {WRITE}; END$$"
+        stages.check_freshness(stage, client, stage.client(), READ, [block])
+        stage.warm_up(client, "TABLE log")
+        run(client, block)
+        assert stage.is_hit(client, "TABLE log")
+
+    play(cluster, run_case, stages.CACHED_SESSIONS, **NO_CATALOG_CHECKS)
+
+
+def test_state_that_a_block_leaves_through_other_code_stays_with_its_session(cluster):
+    call = (ENTER, "DO $$BEGIN PERFORM enter('TENANT'); END$$")
+    play(cluster, stages.tenants_are_isolated, DIRECT | UNCACHED | CACHED_TRANSACTIONS, {"a function": call}, variants={
+        "a trigger": (ENTER + "CREATE TABLE door (s text);" + trigger("door", "INSERT", "PERFORM enter(NEW.s)"),
+                      "DO $$BEGIN INSERT INTO door VALUES ('TENANT'); END$$"),
+        "another search_path": ("CREATE SCHEMA x; SET search_path = x;" + ENTER + "RESET search_path;"
+                                "CREATE FUNCTION enter(s text) RETURNS text LANGUAGE sql AS 'SELECT s';",
+                                "SET search_path = x; DO $$BEGIN PERFORM enter('TENANT'); END$$"),
+    }, **NO_CATALOG_CHECKS)
+    play(cluster, stages.tenants_are_isolated, UNCACHED, {"trusted functions": call}, pin_unknown_functions="trust")

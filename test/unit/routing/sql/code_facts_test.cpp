@@ -39,3 +39,33 @@ TEST_CASE("A text is hidden if a variable or a setting has a part in it")
         CHECK_FALSE(executing(text).is_complete);
     }
 }
+
+TEST_CASE("A DO that only works on rows is judged like a procedure")
+{
+    for (const auto* const text :
+         {"DO 'BEGIN END'", "DO LANGUAGE plpgsql $$BEGIN UPDATE t SET a = 'é; SET b.c = 1'; END$$",
+          "DO $$DECLARE r t; BEGIN FOR r IN TABLE t LOOP CALL p(r); END LOOP; END$$",
+          "DO $$BEGIN EXECUTE 'LOCK t; NOTIFY c'; EXCEPTION WHEN others THEN RAISE; END$$"}) {
+        INFO(text);
+        const auto facts = analyze(text, {});
+        CHECK(facts->first().block);
+        CHECK_FALSE(facts->first().effects_unknown);
+        CHECK(facts->first().destination == destination::primary);
+        CHECK(facts->depends_on_literals);
+    }
+}
+
+TEST_CASE("Any other DO has unknown effects")
+{
+    CHECK(analyze("DO 'BEGIN END' LANGUAGE plperl", {})->first().effects_unknown);
+    for (const std::string body :
+         {"COMMIT", "SET a = 1", "CREATE TABLE t ()", "TRUNCATE t", "EXECUTE a", "SELEC",
+          "SELECT +", "DO 'BEGIN END'", "EXECUTE 'SELECT 1; LISTEN c'", "EXECUTE 'SELECT 1 INTO t'",
+          "PERFORM set_config('a', 'b', true)", "PERFORM pg_advisory_lock(1)", "PERFORM lastval()",
+          "PERFORM run('SET LOCAL a.b = 1')", "DELETE FROM é", R"(a := '\'; b := '')"}) {
+        INFO(body);
+        const auto facts = analyze("DO $$BEGIN " + body + "; END$$", {});
+        CHECK_FALSE(facts->first().block);
+        CHECK(facts->first().effects_unknown);
+    }
+}

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "routing/sql/code_facts.hpp"
 #include "routing/sql/statement_facts.hpp"
 #include "routing/sql/statement_locator.hpp"
 
@@ -94,6 +95,7 @@ inline std::string dump(const statement_facts& facts)
         for (const auto& each : {call.name, call.value, call.is_local})
             all += "|$" + std::to_string(each.number) + each.text;
     }
+    if (facts.block) all += "|block " + dump(facts.block->body);
     if (facts.inner) all += "|inner " + dump(*facts.inner);
     return all;
 }
