@@ -34,6 +34,7 @@ std::string_view query_of_kind(entry_kind kind)
     case entry_kind::function: return queries::functions;
     case entry_kind::environment: return queries::environment;
     case entry_kind::search_path: return queries::search_path;
+    case entry_kind::any_relation: return queries::any_relation;
     }
     return {};
 }
@@ -178,7 +179,7 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
     if (has_path && !add_path_query(connection, space) && !arrays.empty())
         begin_lookup_transaction(connection);
     for (const auto& [kind, elements] : arrays) {
-        if (kind == entry_kind::environment)
+        if (kind == entry_kind::environment || kind == entry_kind::any_relation)
             add_query(connection, kind, {});
         else if (kind == entry_kind::relation)
             add_query(connection, kind, {'{' + elements + '}', '{' + written + '}'});

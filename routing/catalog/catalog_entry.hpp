@@ -25,6 +25,7 @@ enum class entry_kind : std::uint8_t {
     function,
     environment,  ///< Roles, schemas, casts and event triggers.
     search_path,
+    any_relation,  ///< The code of all relations together.
 };
 
 /// Identifies an entry of a database's catalog cache, by either an OID or a name.
@@ -87,6 +88,14 @@ struct writes_entry {
     std::vector<cascade> cascades;
 };
 
+/// The code that a statement may run if its relation is only known at run time.
+struct any_relation_entry {
+    code_summary reads;   ///< Views, policies, domains and the input functions of types.
+    code_summary writes;  ///< The other stored expressions.
+    std::vector<writes_entry::action> triggers;
+    std::vector<std::string> owners;  ///< The roles that run the actions of foreign keys.
+};
+
 struct function_entry {
     unsigned declared_effects = 0;  ///< The effects implied by its volatility.
     bool is_immutable = false;
@@ -138,7 +147,7 @@ struct catalog_entry {
     std::variant<std::monostate, std::unique_ptr<name_entry>, std::unique_ptr<relation_entry>,
                  std::unique_ptr<writes_entry>, std::unique_ptr<function_entry>,
                  std::unique_ptr<type_entry>, std::unique_ptr<environment_entry>,
-                 std::unique_ptr<path_entry>>
+                 std::unique_ptr<path_entry>, std::unique_ptr<any_relation_entry>>
         content;
     std::uint64_t definition = 0;  ///< A hash of its rows, the same in every pgtorii.
     /// A hash that also covers changes that affect only results: TRUNCATE, roles.

@@ -111,6 +111,7 @@ struct catalog_facts {
     bool temporary_tables_are_plain = false;      ///< Writing them will run no code.
     bool code_creates_table = false;
     std::vector<std::string> searched_names{};  ///< That a temporary object could hide.
+    bool uses_any_relation = false;             ///< Dynamic SQL may name any such object.
     bool omits_overloads = false;               ///< For types that such an object could have.
     bool names_no_permanent_relation = false;
 

@@ -153,6 +153,31 @@ std::size_t read_rows(row_list rows, oid object, writes_entry& out)
     return bytes + out.cascades.size() * sizeof(writes_entry::cascade);
 }
 
+std::size_t read_rows(row_list rows, oid object, any_relation_entry& out)
+{
+    constexpr std::size_t row_count_max = 1000;  // each may be a function to look up
+    if (rows.size() > row_count_max ||
+        !std::ranges::contains(rows, "complete", &catalog_row::what)) {
+        out.reads.effects = effect::unknown;
+        return 0;
+    }
+    writes_entry triggers;
+    std::size_t bytes = 0;
+    for (const auto& row : rows) {
+        if (row.what == "read") add_tree_call(row.object, {}, out.reads);
+        if (row.what == "write") add_tree_call(row.object, {}, out.writes);
+        if (row.what == "opaque") out.writes.effects |= effect::unknown;
+        if (row.what == "trigger") add_action(row, object, triggers);
+        if (row.what == "cascade") {
+            out.owners.push_back(row.name);
+            bytes += sizeof(std::string) + row.name.size();
+        }
+    }
+    out.triggers = std::move(triggers.actions);
+    for (auto& each : out.triggers) bytes += sizeof each + finish_code(each.code);
+    return bytes + finish_code(out.reads) + finish_code(out.writes);
+}
+
 /// Records a function's SET clause. PostgreSQL restores the value on return, but a custom setting
 /// stays defined on the connection.
 void add_set_clause(std::string_view clause, function_entry& out)
@@ -308,6 +333,7 @@ entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previ
     // An array type is renamed and moved with its element type.
     if (key.kind == type_name && key.name.starts_with('_')) out->names |= dependent_objects;
     if (key.kind == environment) out->names = environment_objects;
+    if (key.kind == any_relation) out->names = all_names;
     if (rows.empty() && key.kind >= relation) return out;
     if (key.kind >= relation && key.kind != search_path) out->names |= droppable_objects;
     switch (key.kind) {
@@ -317,6 +343,7 @@ entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previ
     case function: fill_entry<function_entry>(*out, rows, key.object); break;
     case environment: fill_entry<environment_entry>(*out, rows, key.object); break;
     case search_path: fill_entry<path_entry>(*out, rows, key.object); break;
+    case any_relation: fill_entry<any_relation_entry>(*out, rows, key.object); break;
     default: fill_entry<name_entry>(*out, rows, key.object); break;
     }
     return out;

@@ -217,7 +217,8 @@ void catalog_store::add_stale(std::size_t count, std::vector<entry_key>& keys) c
         const auto& [key, stored] = *each;
         if (count == 0 || !is_in_use(stored)) break;
         if (!stored.is_used_since_read || stored.read_at >= stale_before(key, *stored.entry) ||
-            group_of(key) == paths || !is_small(key, stored))
+            group_of(key) == paths || key.kind == entry_kind::any_relation ||
+            !is_small(key, stored))
             continue;
         keys.push_back(key);
         --count;

@@ -62,6 +62,7 @@ struct name_use {
     enum class kind : std::uint8_t {
         relation,
         dropped_relation,  ///< Only its existence matters.
+        any_relation,      ///< Dynamic SQL computes its name.
         function,
         field,  ///< t.f, which may be the call f(t).
         operator_,

@@ -5,6 +5,7 @@
 #include "routing/sql/builtin_functions.hpp"
 #include "routing/sql/code_facts.hpp"
 #include "routing/sql/custom_settings.hpp"
+#include "routing/sql/dynamic_sql.hpp"
 #include "routing/sql/lexer.hpp"
 #include "routing/sql/set_config.hpp"
 
@@ -109,7 +110,9 @@ void add_hints(std::string_view source, code_summary& into)
 
 void add_builder(const std::string& name, code_summary& into)
 {
-    into.names.push_back({name_use::kind::text_builder, {}, name, 0, true});
+    const auto dot = name.find('.');
+    const auto schema = dot == std::string::npos ? "" : name.substr(0, dot);
+    into.names.push_back({name_use::kind::text_builder, schema, name.substr(dot + 1), 0, true});
 }
 
 }  // namespace
@@ -122,6 +125,11 @@ void add_code_facts(const code_facts& code, code_summary& into)
     if (code.opens_cursor) into.effects |= effect::uses_cursor;
     for (const auto& each : code.body.statements) add_body_statement(each, into);
     for (const auto& each : code.builders) add_builder(each, into);
+    for (auto& each : into.names) {
+        if (each.what == name_use::kind::relation &&
+            (is_computed_name(each.schema) || is_computed_name(each.name)))
+            each = {name_use::kind::any_relation, {}, {}, each.events, true};
+    }
 }
 
 void add_function_body(std::string_view language, std::string_view source, code_summary& into)

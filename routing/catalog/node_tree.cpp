@@ -61,23 +61,6 @@ std::string constant_argument(std::string_view rest)
     return value.erase(0, 4);
 }
 
-void add_tree_call(oid function, std::string_view rest, code_summary& into)
-{
-    if (function == set_config_oid) {
-        into.effects |= effect::is_volatile | effect::varies;
-        into.add_setting(constant_argument(rest), false);
-    } else if (is_current_setting(function)) {
-        const auto name = constant_argument(rest);
-        into.effects |= effect::reads_setting | effect::varies;
-        if (is_server_setting(name)) into.effects |= effect::reads_server_state;
-        if (is_checkable_setting(name)) into.custom_settings.push_back(name);
-    } else if (function == nextval_oid) {
-        into.effects |= effect::is_volatile | effect::varies | effect::advances_sequence;
-    } else if (function != 0) {
-        into.functions.push_back(function);
-    }
-}
-
 /// Whether a node is CURRENT_TIMESTAMP or the like, or a constant such as 'now'. `node` is the rest
 /// of the tree from its opening brace.
 bool is_transaction_time(std::string_view node)
@@ -105,6 +88,23 @@ oid leading_oid(std::string_view text)
     oid number = 0;
     std::from_chars(text.data(), text.data() + text.size(), number);
     return number;
+}
+
+void add_tree_call(oid function, std::string_view rest, code_summary& into)
+{
+    if (function == set_config_oid) {
+        into.effects |= effect::is_volatile | effect::varies;
+        into.add_setting(constant_argument(rest), false);
+    } else if (is_current_setting(function)) {
+        const auto name = constant_argument(rest);
+        into.effects |= effect::reads_setting | effect::varies;
+        if (is_server_setting(name)) into.effects |= effect::reads_server_state;
+        if (is_checkable_setting(name)) into.custom_settings.push_back(name);
+    } else if (function == nextval_oid) {
+        into.effects |= effect::is_volatile | effect::varies | effect::advances_sequence;
+    } else if (function != 0) {
+        into.functions.push_back(function);
+    }
 }
 
 void add_node_tree(std::string_view tree, code_summary& into)

@@ -6,6 +6,7 @@
 namespace pgtorii::routing::queries {
 
 // These return the columns of catalog_row.
+extern const std::string_view any_relation;
 extern const std::string_view converted_names;
 extern const std::string_view environment;
 extern const std::string_view function_names;

@@ -52,9 +52,11 @@ struct object_visit {
 /// context.
 class code_walk {
 public:
-    code_walk(catalog_store& store, revision min_revision, bool is_ddl)
+    /// Without `follows_any_relation`, a relation whose name is computed has unknown effects.
+    code_walk(catalog_store& store, revision min_revision, bool is_ddl, bool follows_any_relation)
         : store_(store),
-          names_(store, min_revision, is_ddl)
+          names_(store, min_revision, is_ddl),
+          follows_any_relation_(follows_any_relation)
     {
     }
     resolution run(std::string_view namespace_key, const query_facts& text);
@@ -81,6 +83,7 @@ private:
     void add_unresolved(const name_use& use, const call_context& context);
     void add_defaults(const code_summary& code, unsigned events, const call_context& context);
     void add_written(const relation_entry& relation, const call_context& context);
+    void add_any_relation(unsigned events, const call_context& context);
     void add_block(const code_facts& block);
     void visit_relation(const object_visit& visit);
     void visit_writes(const object_visit& visit);
@@ -107,6 +110,7 @@ private:
 
     catalog_store& store_;
     name_resolver names_;
+    bool follows_any_relation_;
     const environment_entry* environment_ = nullptr;
     std::deque<name_scope> scopes_;
     std::set<object_visit> visited_;

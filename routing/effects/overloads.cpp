@@ -163,8 +163,7 @@ void code_walk::add_domain_casts(const name_use& use, const call_context& contex
     }
 }
 
-/// The text of dynamic SQL is not known if a user's operator may take the place of the built-in
-/// one.
+/// The text of dynamic SQL is not known if a user's object may hide a built-in that makes it.
 void code_walk::add_text_builder(const name_use& use, const call_context& context)
 {
     const auto resolve_as = [&](name_use::kind what) {
@@ -179,8 +178,12 @@ void code_walk::add_text_builder(const name_use& use, const call_context& contex
         return entry && (entry->arguments.empty() || entry->arguments.front() == text) &&
                (entry->arguments.size() != 2 || entry->arguments.back() == text);
     };
-    if (std::ranges::any_of(resolve_as(name_use::kind::operator_), takes_texts))
-        add_effects(effect::unknown, context);
+    // f(x) may also be a cast.
+    const bool is_overloaded =
+        use.name == "||" ? std::ranges::any_of(resolve_as(name_use::kind::operator_), takes_texts)
+                         : !resolve_as(name_use::kind::function).empty() ||
+                               !resolve_as(name_use::kind::type).empty();
+    if (is_overloaded) add_effects(effect::unknown, context);
 }
 
 /// A cast to a type counts only if the statement has a value of its source type: any "=" may

@@ -140,6 +140,7 @@ void code_walk::add_name(const name_use& use, const call_context& context)
 {
     using enum name_use::kind;
     if (!context.is_in_query && !used_names_.emplace(use, context).second) return;
+    if (use.what == any_relation) return add_any_relation(use.events, context);
     if (use.what == text_builder) return add_text_builder(use, context);
     has_truncated_name_ |= environment_ && !environment_->is_utf8 && may_be_truncated(use);
     const auto found = names_.resolve(use, scopes_[context.scope]);
@@ -283,6 +284,41 @@ void code_walk::visit_writes(const object_visit& visit)
         if (table)
             reach(visit.kind, each.table, with_scope(inner, std::nullopt, table->owner),
                   each.table_events);
+    }
+}
+
+/// Adds the code of all relations, for dynamic SQL that computes the name of one.
+void code_walk::add_any_relation(unsigned events, const call_context& context)
+{
+    using namespace table_event;
+    if (!follows_any_relation_ || context.is_coercion) return add_effects(effect::unknown, context);
+    facts_.uses_any_relation = true;
+    may_use_temporary_table_ = true;  // the types of its columns are just as unknown
+    add_effects(effect::reads_unknown, context);
+    if (events != 0) add_effects(effect::writes_unknown | effect::advances_sequence, context);
+    const auto* const all = names_.find<any_relation_entry>({entry_kind::any_relation});
+    if (!all || !environment_) return;
+    // As behind a write, the code of unrelated relations does not decide the route.
+    auto inner = context;
+    inner.from = origin::write;
+    std::vector<call_context> contexts{inner};
+    // Foreign keys and partitions turn an update or a deletion into any other change.
+    if ((events & (update | delete_)) != 0) {
+        events |= any_change;
+        for (const auto& each : all->owners)
+            contexts.push_back(with_scope(inner, std::nullopt, each));
+    }
+    for (const auto& each : contexts) {
+        add_code(all->reads, each);
+        for (const auto& cast : environment_->casts) {
+            if (cast.function != 0) reach(entry_kind::function, cast.function, each);
+        }
+        if (events != 0) add_code(all->writes, each);
+        for (const auto& trigger : all->triggers) {
+            auto fired = each;
+            fired.is_deferred |= trigger.is_deferrable;
+            if ((trigger.events & events) != 0) add_code(trigger.code, fired);
+        }
     }
 }
 
@@ -472,7 +508,16 @@ resolution resolve_text(catalog_store& store, revision min_revision, std::string
                         const query_facts& text)
 {
     const bool is_ddl = !text.is_multi() && text.first().utility == utility_kind::evaluates;
-    return code_walk{store, min_revision, is_ddl}.run(namespace_key, text);
+    auto found = code_walk{store, min_revision, is_ddl, true}.run(namespace_key, text);
+    const auto& facts = found.facts;
+    if (!facts.uses_any_relation || !found.missing.empty() ||
+        (facts.code_is_clean && !facts.code_reads_numbers && facts.temporary_tables.empty()))
+        return found;
+    // The code of all relations proves nothing here. Leave it out, so that the settings and tables
+    // of unrelated code do not count as this query's.
+    auto narrow = code_walk{store, min_revision, is_ddl, false}.run(namespace_key, text);
+    narrow.may_shadow_object |= found.may_shadow_object;
+    return narrow;
 }
 
 }  // namespace pgtorii::routing

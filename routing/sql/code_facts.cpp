@@ -31,6 +31,50 @@ bool has_ambiguous_string(std::string_view source)
     return false;
 }
 
+/// Returns true if an UPDATE may set a column of pg_settings, which is the same as SET.
+bool may_update_settings(std::string_view sql)
+{
+    constexpr auto columns = std::to_array<std::string_view>(
+        {"name", "setting", "unit", "category", "short_desc", "extra_desc", "context", "vartype",
+         "source", "min_val", "max_val", "enumvals", "boot_val", "reset_val", "sourcefile",
+         "sourceline", "pending_restart"});
+    lexer tokens{sql};
+    auto each = tokens.next();
+    if (!equals_ignoring_case(each.text, "update")) return true;
+    while (each.kind != token_kind::end && !equals_ignoring_case(each.text, "set"))
+        each = tokens.next();
+    const auto column = tokens.next();
+    return column.kind != token_kind::word || tokens.next().text != "=" ||
+           std::ranges::contains(columns, lower_case(column.text));
+}
+
+/// Returns true if the facts of a text hold whatever its placeholders stand for, apart from the
+/// relations that they name.
+bool holds_for_any_value(const query_facts& text, std::string_view sql)
+{
+    constexpr std::array kinds{statement_kind::select, statement_kind::insert,
+                               statement_kind::update, statement_kind::delete_,
+                               statement_kind::merge};
+    const auto& statement = text.first();
+    if (text.is_multi() || !std::ranges::contains(kinds, statement.kind) || statement.has_into ||
+        !statement.set_config_calls.empty())
+        return false;
+    // A field may be the call of a function.
+    for (const auto* const names :
+         {&statement.functions, &statement.operators, &statement.cast_types, &statement.fields}) {
+        if (std::ranges::any_of(*names, is_computed_name)) return false;
+    }
+    if (statement.kind == statement_kind::select && !statement.has_modifying_with) return true;
+    return std::ranges::none_of(statement.targets, [&](std::string_view target) {
+        if (!is_computed_name(target)) return false;
+        const auto schema = target.substr(0, target.rfind('.') + 1);
+        if (schema == "pg_catalog.") return true;
+        return (schema.empty() || is_computed_name(schema)) &&
+               (statement.has_modifying_with ||
+                (statement.kind == statement_kind::update && may_update_settings(sql)));
+    });
+}
+
 code_facts analyze_parts(const plpgsql_parts& parts, std::string_view source)
 {
     code_facts code;
@@ -43,7 +87,12 @@ code_facts analyze_parts(const plpgsql_parts& parts, std::string_view source)
     };
     for (const auto& sql : parts.statements) add(parser.analyze(sql));
     for (const auto& each : parts.dynamic_statements) {
-        add(parser.analyze(each.text));
+        auto text = parser.analyze(each.text);
+        if (each.has_placeholders && !holds_for_any_value(text, each.text)) {
+            code.is_complete = false;
+            continue;
+        }
+        add(std::move(text));
         code.has_dynamic_sql = true;
         code.has_time_literal |= may_have_time_literal(each.text);
         std::ranges::copy(each.builders, std::back_inserter(code.builders));

@@ -11,7 +11,8 @@ namespace pgtorii::routing {
 
 /// What the source of a function or a DO block tells.
 struct code_facts {
-    /// Its statements and expressions, including dynamic SQL whose text is known.
+    /// Its statements and expressions, including dynamic SQL whose text is known. Only the name
+    /// of a relation may be computed there: see is_computed_name().
     query_facts body;
     std::vector<std::string> builders;  ///< See dynamic_sql.
     bool is_complete = false;           ///< The code runs nothing but `body`.

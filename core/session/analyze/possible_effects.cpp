@@ -56,7 +56,8 @@ std::unique_ptr<routing::catalog_facts> with_temporary(const temporary_tables& t
     const auto is_unknown = [&tables](const std::string& name) {
         return tables.kind_of(name) == kind::unknown;
     };
-    if (std::ranges::any_of(facts.searched_names, is_unknown)) return nullptr;
+    if (facts.uses_any_relation || std::ranges::any_of(facts.searched_names, is_unknown))
+        return nullptr;
     auto copy = std::make_unique<routing::catalog_facts>(facts);
     const auto is_temporary = [&tables](const std::string& name) {
         return tables.kind_of(name) == kind::plain;

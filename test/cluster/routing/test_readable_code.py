@@ -83,3 +83,38 @@ def test_state_that_a_block_leaves_through_other_code_stays_with_its_session(clu
                                 "SET search_path = x; DO $$BEGIN PERFORM enter('TENANT'); END$$"),
     }, **NO_CATALOG_CHECKS)
     play(cluster, stages.tenants_are_isolated, UNCACHED, {"trusted functions": call}, pin_unknown_functions="trust")
+
+
+# format() and the quoting functions ----------------------------------------------------------------------------------
+
+def test_quoted_names_cost_no_check(cluster):
+    insert = "EXECUTE format('INSERT INTO %I.%I VALUES ($1)', TG_TABLE_SCHEMA, TG_ARGV[0]) USING NEW.v"
+    play(cluster, costs_no_check, UNCACHED, {"a trigger": (LOG + trigger("t", "UPDATE", insert), WRITE)}, variants={
+        "a column": (function("EXECUTE 'SELECT ' || quote_ident(name) || ' FROM t' INTO r"), "SELECT f('v')"),
+        "an update": (function("EXECUTE format('UPDATE %I SET v = %L', name, 2)"), "SELECT f('t')"),
+        "a read beside a trigger that sets": (ENTER + trigger("t", "UPDATE", "PERFORM enter('s1')")
+                                              + function("EXECUTE format('TABLE %I', name) INTO r"), "SELECT f('t')")})
+
+
+def test_a_write_to_a_computed_table_invalidates_cached_results(cluster):
+    play(cluster, stages.write_is_seen, DIRECT | CACHED, {
+        "an update": (function("EXECUTE format('UPDATE %I SET v = v + 1', name)"), "SELECT f('t')"),
+    }, variants={
+        "a view that writes": (f"CREATE FUNCTION bump() RETURNS int LANGUAGE sql AS '{WRITE} RETURNING v';"
+                               "CREATE VIEW w AS SELECT bump();" + function("EXECUTE format('TABLE %I', name) INTO r"),
+                               "SELECT f('w')"),
+    }, **NO_CATALOG_CHECKS)
+
+
+def test_a_computed_name_may_be_that_of_a_new_or_temporary_view(cluster):
+    def run_case(stage, kind):
+        stage.define(COUNTER_TABLE + function("EXECUTE format('TABLE %I', name) INTO r"))
+        client, other = stage.client(), stage.client()
+        run(client, *["SELECT f('t')"] * 3,
+            f"CREATE {kind} VIEW w AS SELECT length(set_config('work_mem', '777kB', false))", "SELECT f('t')",
+            "SELECT f('w')", "DROP VIEW w")
+        for where in ("", ON_PRIMARY):
+            expect(other, where + "SHOW work_mem", stage.oracle("SHOW work_mem"))
+            expect(client, where + "SHOW work_mem", "777kB")
+
+    play(cluster, run_case, SESSIONS | TRANSACTIONS, {"permanent": ("",), "temporary": ("TEMP",)}, **NO_CATALOG_CHECKS)

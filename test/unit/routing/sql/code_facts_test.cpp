@@ -69,3 +69,57 @@ TEST_CASE("Any other DO has unknown effects")
         CHECK(facts->first().effects_unknown);
     }
 }
+
+TEST_CASE("A quoted value may stand for a relation, a column or data")
+{
+    for (const auto* const text :
+         {"format('INSERT INTO %I.%I (%I) VALUES (%L)', a, b, c, (d))",
+          "format('DELETE FROM %2$I WHERE a %% 2=%1$L', a, b)",
+          "'SELECT ' || quote_ident(a) || ' FROM t WHERE b = ' || pg_catalog.quote_nullable(b)",
+          "format('UPDATE %I ' || 'SET a = 1', a)", "format('UPDATE s.%I SET %I = 1', a, b)"}) {
+        INFO(text);
+        CHECK(executing(text).is_complete);
+    }
+}
+
+TEST_CASE("A quoted value that may stand for code or a setting hides the text")
+{
+    for (const std::string format : {"SELECT %s",
+                                     "SELECT %5I",
+                                     "SELECT %",
+                                     "SELECT %1",
+                                     "SELECT %I(1)",
+                                     "SELECT %I.f(1)",
+                                     "SELECT t.%I FROM t",
+                                     "SELECT ($1).%I",
+                                     "SELECT 1::%I",
+                                     "SELECT 1 OPERATOR(%I.+) 1",
+                                     "CALL %I()",
+                                     "SET %I = 1",
+                                     "DO %L",
+                                     "SELECT set_config(%L, %L, true)",
+                                     "TABLE t%I",
+                                     "TABLE %It",
+                                     "TABLE U&%I",
+                                     "SELECT E%L",
+                                     "SELECT %I%I",
+                                     "SELECT ' %L '",
+                                     "SELECT 1 -- %L",
+                                     "SELECT /* %I */ 1",
+                                     "SELECT 'a'\n%L",
+                                     "SELECT U&\"f\" UESCAPE %L (1)",
+                                     "UPDATE %I SET setting = 1",
+                                     "UPDATE %I SET \"setting\" = 1",
+                                     "UPDATE %I.%I SET %I = 1",
+                                     "UPDATE %I SET (setting) = ROW(1)",
+                                     "WITH w AS (UPDATE %I SET setting = 1) SELECT",
+                                     "DELETE FROM pg_catalog.%I",
+                                     "TABLE t; TABLE %I",
+                                     "DROP TABLE %I"}) {
+        INFO(format);
+        CHECK_FALSE(executing("format($q$" + format + "$q$, a, b, c)").is_complete);
+    }
+    for (const auto* const text :
+         {"format(a, b)", "format('TABLE ' || a)", "s.format('TABLE t')", "pg_catalog."})
+        CHECK_FALSE(executing(text).is_complete);
+}

@@ -1,0 +1,42 @@
+-- The code behind all permanent relations and types of users, each function once. "read" and "write" rows have the
+-- OID of a function that an expression calls. "opaque" stands for code that this summary cannot describe: a rule, or a
+-- view that could update pg_settings. Beyond the limit here, "too many" tells that the other rows are incomplete.
+WITH code AS (
+    SELECT * FROM (
+        SELECT CASE WHEN ev_type = '1' THEN 'read' ELSE 'opaque' END, ev_class, ev_action::text, 0::oid, ''
+        FROM pg_rewrite WHERE oid >= 16384
+        UNION ALL SELECT 'read', polrelid, concat(polqual, polwithcheck), 0, '' FROM pg_policy WHERE oid >= 16384
+        UNION ALL SELECT 'write', adrelid, adbin::text, 0, '' FROM pg_attrdef WHERE oid >= 16384
+        UNION ALL
+        SELECT CASE WHEN contype = 'f' THEN 'cascade' WHEN contypid = 0 THEN 'write' ELSE 'read' END, conrelid,
+               conbin::text, 0, ''
+        FROM pg_constraint WHERE oid >= 16384 AND (conbin IS NOT NULL OR concat(confdeltype, confupdtype) ~ '[cnd]')
+        UNION ALL
+        SELECT 'write', indrelid, concat(indexprs, indpred), 0, ''
+        FROM pg_index WHERE indexrelid >= 16384 AND coalesce(indexprs, indpred) IS NOT NULL
+        UNION ALL
+        SELECT 'write', partrelid, partexprs::text, 0, '' FROM pg_partitioned_table WHERE partrelid >= 16384
+        UNION ALL
+        SELECT 'write', s.* FROM (SELECT NULL::pg_node_tree AS stxexprs) AS before_version_14, LATERAL (
+            SELECT stxrelid, stxexprs::text, 0, text '' FROM pg_statistic_ext WHERE oid >= 16384) AS s
+        UNION ALL
+        SELECT 'trigger', tgrelid, tgqual::text, tgfoid, concat(tgdeferrable, tgtype)
+        FROM pg_trigger WHERE oid >= 16384 AND tgenabled <> 'D' AND (tgfoid >= 16384 OR tgqual IS NOT NULL)
+        UNION ALL
+        SELECT 'read', 0, concat(typdefaultbin, ' :funcid ', typinput::oid), 0, ''
+        FROM pg_type WHERE oid >= 16384 AND (typinput::oid >= 16384 OR typdefaultbin IS NOT NULL)
+    ) AS c (what, relation, tree, function, events) LIMIT 20001)
+SELECT DISTINCT '', r.*, '', ''
+FROM code, LATERAL (
+    SELECT (SELECT relowner FROM pg_class WHERE oid = relation AND relpersistence <> 't'
+                AND (relkind <> 'm' OR what <> 'read')) AS owner OFFSET 0) AS c, LATERAL (
+    SELECT CASE WHEN what = 'read' THEN 'read' ELSE 'write' END, substring(left(call, 10) FROM '^[0-9]+')::oid, ''
+    FROM unnest((string_to_array(replace(tree, 'fnoid ', 'funcid '), 'funcid '))[2:]) AS call
+    UNION ALL SELECT what, function, events WHERE function >= 16384
+    UNION ALL SELECT what, 0, pg_get_userbyid(owner)::text WHERE what = 'cascade'
+    UNION ALL
+    SELECT 'opaque', 0, '' WHERE what = 'opaque' OR strpos(tree, concat(':relid ', 'pg_settings'::regclass::oid, ' ')) > 0
+    OFFSET 0) AS r
+WHERE relation = 0 OR owner IS NOT NULL
+UNION ALL
+SELECT '', CASE WHEN count(*) > 20000 THEN 'too many' ELSE 'complete' END, 0, '', '', '' FROM code
