@@ -315,8 +315,14 @@ query_facts_ptr fact_cache::find(std::string_view sql, bool matches)
             shared = fingerprint(key, 0);
         return facts;
     }
-    facts = with_data_.make(sql, omission::comments) ? find_statement(with_data_.text(), matches)
-                                                     : nullptr;
+    if (!with_data_.make(sql, omission::comments)) return find_exact(sql, matches);
+    if (const auto& first = facts->first();
+        first.kind == statement_kind::call && first.functions.empty()) {
+        // No number has a bearing on the facts of a DO whose body can be read.
+        auto block = find_statement(without_block_integers(with_data_.text()), matches);
+        if (block && block->first().block) return block;
+    }
+    facts = find_statement(with_data_.text(), matches);
     return facts ? facts : find_exact(sql, matches);
 }
 

@@ -1,8 +1,7 @@
 #include "routing/sql/fact_table.hpp"
 
-#include "routing/sql/code_facts.hpp"
-
 #include "core/base/always_assert.hpp"
+#include "routing/sql/code_facts.hpp"
 
 #include <cstring>
 #include <utility>

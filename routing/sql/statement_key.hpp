@@ -58,4 +58,8 @@ private:
     std::size_t omitted_count_ = 0;  // of constants and lists
 };
 
+/// Returns a DO with 0 for each short integer in its dollar-quoted body. Its strings stay, since
+/// the block may execute them.
+std::string without_block_integers(std::string_view sql);
+
 }  // namespace pgtorii::routing

@@ -55,6 +55,10 @@ const std::vector<std::string> seeds{
     "INSERT INTO t VALUES (1, NULL, 'a'::d, now()), (-2, true, E'\\\\', DEFAULT) RETURNING 3",
     "SELECT ARRAY[1, f(2), ARRAY['a']], a NOT IN ((SELECT 1, x, 2 FROM y, x)), (a, b) IN ((1, 2))",
     "BEGIN; UPDATE t SET a = 1 WHERE b = 'x;';; SET LOCAL c = 2; CALL p('a'); COMMIT -- 3",
+    "DO $b$BEGIN FOR i IN 1..20 LOOP EXECUTE 'SELECT f1(3)'; PERFORM 4::float(5), t6.a; END LOOP; "
+    "END$b$",
+    "DO $$BEGIN UPDATE t1 SET a = 2 WHERE b IN (3, 4); EXECUTE format('DELETE FROM %1$I', 5); "
+    "END$$",
     "SAVEPOINT s1_x2",
     "ROLLBACK TO SAVEPOINT \"S1 x2\";",
     "EXECUTE p(1, 'a'); FETCH 5 FROM c; NOTIFY n, 'b'; DECLARE d CURSOR FOR SELECT 6",
@@ -241,6 +245,8 @@ TEST_CASE("Texts that differ in their data share facts, without another parse")
              {"SELECT ARRAY[1], $$a$$::float", "SELECT ARRAY[2, 3], $q$b$q$::float"},
              {"BEGIN; UPDATE t SET a = 1; COMMIT", "BEGIN; UPDATE t SET a = 234; COMMIT"},
              {"SET a = 1; SELECT 1", "SET a = 1; SELECT 234"},
+             {"DO $$BEGIN UPDATE t SET a = 1, b = 'c'; END$$",
+              "DO $$BEGIN UPDATE t SET a = 234, b = 'c'; END$$"},
              {"EXECUTE p(1, 'a')", "EXECUTE p(2, 'b')"}}) {
         INFO(other);
         const auto first = known.find(one);
