@@ -345,7 +345,7 @@ private:
         server.survey.files.reload_error = co_await connection.ask(ha::reload_error_query);
         if (server.role_check.observed.facts.may_alter_system)
             server.survey.files.is_unwritable =
-                co_await problems::is_auto_conf_unwritable(connection);
+                co_await connection.ask(problems::unwritable_auto_conf_query) == "t";
     }
 
     void choose_server()

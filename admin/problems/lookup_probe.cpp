@@ -32,6 +32,9 @@ public:
         out.parse({}, query).bind({}, {}, parameters).execute({}).sync();
     }
 
+    /// Undoes whatever auth_query has done to the session.
+    void reset_session() { begin_question().query("DISCARD ALL"); }
+
     const std::optional<ha::login_rejection>& rejection() const { return rejection_; }
     const std::string& query_sqlstate() const { return query_sqlstate_; }
 
@@ -58,6 +61,18 @@ private:
     std::string query_sqlstate_;
 };
 
+/// Runs auth_query, and notes its error in `test`. Returns false if the connection has failed.
+runtime::awaitable<bool> run_auth_query(runtime::control_connection& connection,
+                                        lookup_exchange& exchange, std::string_view auth_query,
+                                        lookup_test& test)
+{
+    exchange.ask(auth_query, exchange.login().as().user);
+    const auto failure = co_await ha::converse(connection, exchange);
+    test.query_sqlstate = exchange.query_sqlstate();
+    test.query_error = exchange.refusal();
+    co_return !failure && !exchange.failure();
+}
+
 }  // namespace
 
 runtime::awaitable<lookup_test> test_lookup(runtime::executor executor,
@@ -72,12 +87,8 @@ runtime::awaitable<lookup_test> test_lookup(runtime::executor executor,
                                       server.connect_timeout, server.ssl_name};
         const auto failure = co_await ha::connect_and_log_in(*connection, exchange, target,
                                                              clock::now() + lookup_test_timeout);
-        if (!failure && !exchange.failure() && !auth_query.empty()) {
-            exchange.ask(auth_query, as.user);
-            static_cast<void>(co_await ha::converse(*connection, exchange));
-            test.query_sqlstate = exchange.query_sqlstate();
-            test.query_error = exchange.refusal();
-        }
+        if (!failure && !exchange.failure() && !auth_query.empty())
+            static_cast<void>(co_await run_auth_query(*connection, exchange, auth_query, test));
         ha::disconnect(*connection);
         if (test.node < 0) {
             test.node = server.id;
@@ -86,6 +97,28 @@ runtime::awaitable<lookup_test> test_lookup(runtime::executor executor,
         test.is_rejected_by_all = exchange.rejection().has_value();
         if (!test.is_rejected_by_all) break;
     }
+    co_return test;
+}
+
+runtime::awaitable<lookup_test> test_lookup(ha::connection_loan loan, int node, ha::check_login as,
+                                            std::string auth_query)
+{
+    lookup_test test{.node = node};
+    auto& connection = *loan.connection;
+    bool is_clean = auth_query.empty();
+    lookup_exchange exchange{std::move(as)};
+    exchange.skip_login();
+    connection.set_deadline(clock::now() + lookup_test_timeout);
+    if (!is_clean && co_await run_auth_query(connection, exchange, auth_query, test)) {
+        exchange.reset_session();
+        const auto failure = co_await ha::converse(connection, exchange);
+        is_clean = !failure && !exchange.failure() && exchange.refusal().empty();
+    }
+    connection.set_deadline(clock::time_point::max());
+    if (is_clean)
+        loan.give_back();
+    else
+        ha::disconnect(connection);
     co_return test;
 }
 

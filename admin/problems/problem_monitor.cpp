@@ -225,33 +225,57 @@ runtime::awaitable<> problem_monitor::monitor_files()
 /// password, because it stays open.
 runtime::awaitable<> problem_monitor::monitor_auth_query()
 {
-    const auto executor = process_.admin_tasks().home();
-    runtime::timer pause{executor};
+    runtime::timer pause{process_.admin_tasks().home()};
     for (;;) {
         pause.expires_after(refresh_period);
         const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
         if (std::get<0>(wait_result)) co_return;
         adopt_settings();
         if (clock::now() < next_lookup_test_at_) continue;
-        const auto details = process_.cluster()->details();
-        const auto view = process_.cluster()->view();
-        std::vector<ha::node_view> servers;
-        for (const int id : details.lookup_nodes) {
-            if (view->is_valid(id) && details.seen.find(id))
-                servers.push_back(view->nodes[static_cast<std::size_t>(id)]);
-        }
-        const auto period = servers.empty()
-                                ? std::nullopt
-                                : lookup_period_of(details.seen.find(servers.front().id)->config);
-        if (!period || (settings_->auth_query.empty() && !details.login->names_roles)) {
+        const auto plan = plan_lookup_test();
+        if (!plan.period) {
             lookup_ = {};
             continue;
         }
-        next_lookup_test_at_ = clock::now() + *period;
-        lookup_ =
-            co_await test_lookup(executor, std::move(servers), core::login_of_directory(*settings_),
-                                 settings_->auth_query, process_.tls().servers);
+        next_lookup_test_at_ = clock::now() + *plan.period;
+        const auto tested = settings_;
+        lookup_ = co_await test_lookup(process_.admin_tasks().home(), plan.nodes,
+                                       core::login_of_directory(*tested), tested->auth_query,
+                                       process_.tls().servers);
+        co_await follow_health_checks(tested);
     }
+}
+
+/// Repeats the test on the connection of each health check, which saves its login. Returns when a
+/// check fails or logs in differently, or the settings are no longer the `tested` ones.
+runtime::awaitable<> problem_monitor::follow_health_checks(core::operations::settings_ptr tested)
+{
+    const auto login = core::login_of_directory(*tested);
+    while (tested == process_.settings()) {
+        const auto plan = plan_lookup_test();
+        if (!plan.has_period_of_health_check) co_return;
+        const int node = plan.nodes.front().id;
+        auto loan = co_await process_.cluster()->borrow_connection(node, login);
+        if (!loan.connection) co_return;
+        lookup_ = co_await test_lookup(std::move(loan), node, login, tested->auth_query);
+    }
+}
+
+problem_monitor::lookup_plan problem_monitor::plan_lookup_test() const
+{
+    const auto details = process_.cluster()->details();
+    const auto view = process_.cluster()->view();
+    lookup_plan plan;
+    if (settings_->auth_query.empty() && !details.login->names_roles) return plan;
+    for (const int id : details.lookup_nodes) {
+        if (view->is_valid(id) && details.seen.find(id))
+            plan.nodes.push_back(view->nodes[static_cast<std::size_t>(id)]);
+    }
+    if (plan.nodes.empty()) return plan;
+    const auto& first = details.seen.find(plan.nodes.front().id)->config;
+    plan.period = lookup_period_of(first);
+    plan.has_period_of_health_check = plan.period == first.health_period;
+    return plan;
 }
 
 }  // namespace pgtorii::admin::problems

@@ -32,8 +32,16 @@ public:
     bool are_logins_blocked() const;
 
 private:
+    struct lookup_plan {
+        std::vector<ha::node_view> nodes;       // in the order of the attempts
+        std::optional<clock::duration> period;  // nullopt: there is nothing to test
+        bool has_period_of_health_check = false;
+    };
+
     runtime::awaitable<> refresh_periodically();
     runtime::awaitable<> monitor_auth_query();
+    runtime::awaitable<> follow_health_checks(core::operations::settings_ptr tested);
+    lookup_plan plan_lookup_test() const;
     runtime::awaitable<> monitor_files();
     void adopt_settings();
     void report_impairment();

@@ -32,17 +32,18 @@ constexpr const char* client_hba_hash_query =
     " auth_method, options))::pg_catalog.text) FROM pg_catalog.pg_hba_file_rules"
     " WHERE database OPERATOR(pg_catalog.<>) '{replication}'";
 
+}  // namespace
+
 // ALTER SYSTEM opens the old file for writing, and renames a new one over it. COPY reports the exit
 // status only in the detail of its error.
-constexpr const char* write_test_query =
+const char* const unwritable_auto_conf_query =
     "DO $$DECLARE detail text := ''; BEGIN BEGIN COPY (SELECT WHERE false) TO PROGRAM"
     " 'test -w . && { test -w postgresql.auto.conf || ! test -e postgresql.auto.conf; } || exit "
     "77';"
     " EXCEPTION WHEN OTHERS THEN GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL; END;"
     " PERFORM pg_catalog.set_config('pgtorii.exit_status', detail, true); END$$;"
-    " SELECT pg_catalog.substring(pg_catalog.current_setting('pgtorii.exit_status'), '[0-9]+')";
-
-}  // namespace
+    " SELECT pg_catalog.substring(pg_catalog.current_setting('pgtorii.exit_status'), '[0-9]+')"
+    " OPERATOR(pg_catalog.=) '77'";
 
 runtime::awaitable<server_survey> survey_server(ha::sql_connection& server)
 {
@@ -67,12 +68,6 @@ runtime::awaitable<server_survey> survey_server(ha::sql_connection& server)
     }
     if (is_superuser == "on") found.client_hba_hash = co_await server.ask(client_hba_hash_query);
     co_return found;
-}
-
-runtime::awaitable<bool> is_auto_conf_unwritable(ha::sql_connection& server)
-{
-    const auto exit_status = co_await server.ask(write_test_query);
-    co_return exit_status == "77";
 }
 
 }  // namespace pgtorii::admin::problems

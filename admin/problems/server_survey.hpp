@@ -53,8 +53,8 @@ using server_surveys = std::map<int, server_survey>;
 
 runtime::awaitable<server_survey> survey_server(ha::sql_connection& server);
 
-/// Returns true if the server cannot replace postgresql.auto.conf, and false if it can or if that
-/// is unknown. It changes nothing, but runs a shell on the server's host, and so needs a superuser.
-runtime::awaitable<bool> is_auto_conf_unwritable(ha::sql_connection& server);
+/// Yields true if the server cannot replace postgresql.auto.conf. It changes nothing, but runs a
+/// shell on the server's host, and so needs a superuser.
+extern const char* const unwritable_auto_conf_query;
 
 }  // namespace pgtorii::admin::problems

@@ -61,10 +61,19 @@ runtime::awaitable<> survey_monitor::update(const ha::server_evidence& server, b
     }
     if (!examines_files) co_return;
     last.files_read_at = clock::now();
-    survey.files.reload_error = co_await connection.ask(ha::reload_error_query);
+    survey.files.reload_error = co_await ask(server.id(), connection, ha::reload_error_query);
     if (!is_outdated && !survey.files.is_unwritable && clock::now() < last.write_test_at) co_return;
     last.write_test_at = clock::now() + write_test_period;
-    survey.files.is_unwritable = co_await is_auto_conf_unwritable(connection);
+    survey.files.is_unwritable =
+        co_await ask(server.id(), connection, unwritable_auto_conf_query) == "t";
+}
+
+/// Runs a periodic query. `own` logs in only if the connection of the replication check cannot.
+runtime::awaitable<std::string> survey_monitor::ask(int node, ha::sql_connection& own,
+                                                    std::string sql)
+{
+    if (auto answer = co_await process_.cluster()->ask_server(node, sql)) co_return *answer;
+    co_return co_await own.ask(std::move(sql));
 }
 
 }  // namespace pgtorii::admin::problems

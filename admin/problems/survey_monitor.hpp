@@ -36,6 +36,7 @@ private:
 
     runtime::awaitable<> update(const ha::server_evidence& server, bool is_compared,
                                 bool examines_files);
+    runtime::awaitable<std::string> ask(int node, ha::sql_connection& own, std::string sql);
 
     core::operations& process_;
     const configuration& conf_;

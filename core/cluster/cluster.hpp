@@ -104,6 +104,9 @@ public:
     // The administrative operations, defined in cluster_administration.cpp and cluster_reports.cpp.
     const ha::cluster_view_ptr& view() const override { return view_; }
     cluster_details details() const override;
+    runtime::awaitable<std::optional<std::string>> ask_server(int node, std::string sql) override;
+    runtime::awaitable<ha::connection_loan> borrow_connection(int node,
+                                                              ha::check_login login) override;
     runtime::awaitable<std::optional<census>> list_sessions() override;
     runtime::awaitable<std::optional<query_report>> report_queries() override;
     void reset_queries() override;

@@ -10,6 +10,7 @@
 #include "core/statistics/node_counters.hpp"
 #include "core/statistics/pin_board.hpp"
 #include "core/statistics/session_stats.hpp"
+#include "ha/client/connection_loan.hpp"
 #include "ha/monitor/check_statistics.hpp"
 #include "ha/record/cluster_record.hpp"
 #include "ha/view/cluster_view.hpp"
@@ -59,6 +60,11 @@ public:
 
     virtual const ha::cluster_view_ptr& view() const = 0;
     virtual cluster_details details() const = 0;
+    /// These save a periodic test its login. See ha::monitor::ask() and borrow_connection().
+    virtual runtime::awaitable<std::optional<std::string>> ask_server(int node,
+                                                                      std::string sql) = 0;
+    virtual runtime::awaitable<ha::connection_loan> borrow_connection(int node,
+                                                                      ha::check_login login) = 0;
     /// Lists the sessions and server connections of all workers. Returns nullopt if a worker does
     /// not answer within ten seconds.
     virtual runtime::awaitable<std::optional<census>> list_sessions() = 0;

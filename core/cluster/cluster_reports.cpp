@@ -51,6 +51,16 @@ cluster_details cluster::details() const
             .discovery_failure = discovery_->failure()};
 }
 
+awaitable<std::optional<std::string>> cluster::ask_server(int node, std::string sql)
+{
+    return monitor_->ask(node, std::move(sql));
+}
+
+awaitable<ha::connection_loan> cluster::borrow_connection(int node, ha::check_login login)
+{
+    return monitor_->borrow_connection(node, std::move(login));
+}
+
 void cluster::reset_queries()
 {
     reset_query_statistics(process_.services);

@@ -203,24 +203,22 @@ void probe::on_refusal()
     result_.failure = failure();
 }
 
-void probe::ask_again()
+void probe::ask_again(unsigned skipped)
 {
+    what_ = look_for::role;
+    skipped_ = skipped;
     result_ = {};
     input_bytes_ = 0;
-    role_is_known_ = asks_for_locks_ = false;
+    role_is_known_ = asks_for_values_ = is_writing_ = false;
     ask();
 }
 
-void probe::ask_for_locked_databases()
+void probe::ask_for_values(std::string_view sql)
 {
     input_bytes_ = 0;
-    asks_for_locks_ = true;
-    locked_databases_.clear();
-    begin_question().query(
-        "SELECT d.datname FROM pg_catalog.pg_lock_status() l JOIN pg_catalog.pg_database d"
-        " ON l.objid OPERATOR(pg_catalog.=) d.oid WHERE l.classid OPERATOR(pg_catalog.=) 1262"
-        " AND l.mode OPERATOR(pg_catalog.=) ANY ('{ShareLock,AccessExclusiveLock}')"
-        " AND l.locktype OPERATOR(pg_catalog.=) 'object'");
+    asks_for_values_ = true;
+    values_.clear();
+    begin_question().query(sql);
 }
 
 void probe::on_login_end(server_login::outcome reached)
@@ -234,7 +232,7 @@ void probe::on_login_end(server_login::outcome reached)
 
 void probe::on_answer_message(char type, std::span<const std::byte> body)
 {
-    if (asks_for_locks_) return server_talk::on_answer_message(type, body);
+    if (asks_for_values_ && type != 'S') return server_talk::on_answer_message(type, body);
     switch (type) {
     case 'S': return on_login_step(login_state().on_message(type, body));
     case 'E': return on_error(body);
@@ -317,10 +315,10 @@ void probe::ask_to_write()
 
 error_code probe::on_row(std::span<const std::byte> body)
 {
-    if (asks_for_locks_) {
-        std::array<reply_column, 1> name;
-        const auto failure = read_columns(body, name);
-        if (!failure) locked_databases_.emplace_back(name.front().text);
+    if (asks_for_values_) {
+        std::array<reply_column, 1> value;
+        const auto failure = read_columns(body, value);
+        if (!failure) values_.emplace_back(value.front().text);
         return failure;
     }
     std::array<reply_column, std::ranges::max(column_counts)> row;

@@ -9,6 +9,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
 namespace pgtorii::ha {
 
@@ -40,13 +44,11 @@ public:
     observation take_result();
     /// Whether the login has succeeded, and a test write was sent.
     bool is_writing() const { return is_writing_; }
-    /// Repeats the questions on the same connection. Only after an answer.
-    void ask_again();
-    /// Asks instead which databases a command is copying, moving, renaming or dropping. Such a
-    /// command
-    /// waits 5 s for the other connections to close. Only after an answer.
-    void ask_for_locked_databases();
-    const std::vector<std::string>& locked_databases() const { return locked_databases_; }
+    /// Runs a replication check on the same connection. Only after an answer.
+    void ask_again(unsigned skipped);
+    /// Runs a query with one column instead. Only after an answer.
+    void ask_for_values(std::string_view sql);
+    std::vector<std::string> take_values() { return std::move(values_); }
     /// Reads the system identifier separately if the server lacks the WAL functions.
     void require_identifier() { needs_identifier_ = true; }
 
@@ -92,8 +94,8 @@ private:
     bool has_limits_ = false;
     bool needs_identifier_ = false;
     observation result_;
-    bool asks_for_locks_ = false;
-    std::vector<std::string> locked_databases_;
+    bool asks_for_values_ = false;
+    std::vector<std::string> values_;
 };
 
 }  // namespace pgtorii::ha

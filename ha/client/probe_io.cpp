@@ -157,27 +157,31 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
     co_return outcome;
 }
 
-runtime::awaitable<error_code> find_locked_databases(runtime::control_connection& connection,
-                                                     probe& talk, clock::time_point deadline)
+runtime::awaitable<result<std::vector<std::string>>>
+query_values(runtime::control_connection& connection, probe& talk, std::string_view sql,
+             clock::time_point deadline)
 {
     error_code failure;
     connection.stream.cancel(failure);  // the wait for its end
     connection.set_deadline(deadline);
-    talk.ask_for_locked_databases();
+    talk.ask_for_values(sql);
     if (!failure) failure = co_await converse(connection, talk);
     if (!failure) failure = talk.failure();
+    if (!failure && !talk.refusal().empty()) failure = errc::server_refused;
     if (connection.is_late()) failure = errc::check_late;
     connection.set_deadline(clock::time_point::max());
-    co_return failure;
+    if (failure) co_return failure;
+    co_return talk.take_values();
 }
 
-runtime::awaitable<probe_outcome> probe_again(probe_outcome last, clock::time_point deadline)
+runtime::awaitable<probe_outcome> probe_again(probe_outcome last, unsigned skipped,
+                                              clock::time_point deadline)
 {
     auto& connection = *last.connection;
     error_code failure;
     connection.stream.cancel(failure);  // the wait for its end
     connection.set_deadline(deadline);
-    last.talk->ask_again();
+    last.talk->ask_again(skipped);
     if (!failure) failure = co_await converse(connection, *last.talk);
     const bool has_result = !failure && !connection.is_late();
     connection.set_deadline(clock::time_point::max());

@@ -84,13 +84,15 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
                                           look_for what, address_source& addresses,
                                           runtime::tls_context_ptr tls, unsigned skipped = 0);
 
-/// Runs probe::ask_for_locked_databases() on the connection of a probe that was answered. Returns
-/// why that connection is no longer usable.
-runtime::awaitable<error_code> find_locked_databases(runtime::control_connection& connection,
-                                                     probe& talk, clock::time_point deadline);
+/// Runs probe::ask_for_values() on the connection of a probe that was answered. After an error, the
+/// connection is usable only if that is errc::server_refused and `talk` has not failed.
+runtime::awaitable<result<std::vector<std::string>>>
+query_values(runtime::control_connection& connection, probe& talk, std::string_view sql,
+             clock::time_point deadline);
 
-/// Repeats a probe on its connection, which saves the login. Without an answer by `deadline`, the
-/// outcome has no connection, and is no evidence about the server.
-runtime::awaitable<probe_outcome> probe_again(probe_outcome last, clock::time_point deadline);
+/// Runs a replication check on the connection of an earlier probe, which saves the login. Without
+/// an answer by `deadline`, the outcome has no connection, and is no evidence about the server.
+runtime::awaitable<probe_outcome> probe_again(probe_outcome last, unsigned skipped,
+                                              clock::time_point deadline);
 
 }  // namespace pgtorii::ha

@@ -21,6 +21,12 @@ protocol::message_buffer& server_talk::begin_question()
     return output_;
 }
 
+void server_talk::skip_login()
+{
+    output_.wipe();
+    state_ = state::idle;
+}
+
 void server_talk::on_sent()
 {
     if (state_ == state::asking) retry_.on_question(output_.bytes());

@@ -39,6 +39,8 @@ public:
     /// The server has closed the connection.
     void on_end();
 
+    /// Continues on an idle connection that has logged in already. Call it after construction.
+    void skip_login();
     /// Makes the check a part of the login. Call it before on_bytes().
     void verify(const identity_check& check) { identity_ = check; }
 

@@ -311,8 +311,10 @@ awaitable<void> failover::carry_out(failover_order order, std::uint64_t machine)
     if (role_ == role::deciding && machine == machine_number_) ended = co_await result_of(order);
     if (is_script) --script_count_;
     if (tasks_.is_stopped() || machine != machine_number_) co_return;
+    const bool has_only_read = order.what == failover_order::kind::maintain_slots &&
+                               order.slots.is_empty() && ended.is_done;
     machine_.on_result(order.id, std::move(ended));
-    servers_.probe_from(order.node, clock::now());
+    if (!has_only_read) servers_.probe_from(order.node, clock::now());
     schedule_step();
 }
 
@@ -355,7 +357,8 @@ awaitable<order_result> failover::result_of(failover_order order)
                                   config_of(order.node),
                                   config_of(order.other),
                                   config_of(order.sender),
-                                  order.what == unfence ? nullptr : idle_};
+                                  order.what == unfence ? nullptr : idle_,
+                                  std::bind_front(&monitor::ask, &servers_, order.node)};
         co_return co_await run_sql_order(target, order);
     }
     co_return order_result{.is_done = failure.empty(), .cause = failure};

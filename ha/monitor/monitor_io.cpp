@@ -4,16 +4,16 @@
 #include "core/runtime/control/subprocess.hpp"
 #include "core/runtime/log/log.hpp"
 #include "ha/client/address_source_io.hpp"
-#include "ha/monitor/check_schedule.hpp"
 #include "ha/monitor/delay_command.hpp"
 #include "ha/monitor/down_request.hpp"
+#include "ha/monitor/standing_connection_io.hpp"
 #include "ha/view/cluster_config.hpp"
 #include "ha/view/error.hpp"
 
-#include <boost/asio/error.hpp>
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>
 
+#include <deque>
 #include <optional>
 #include <string>
 #include <utility>
@@ -25,6 +25,30 @@ constexpr std::size_t delay_output_bytes_max = 4096;
 /// A query that a server can't answer is an error in its log: it is repeated only this often.
 constexpr std::chrono::minutes unsupported_pause{1};
 
+constexpr const char* locked_databases_query =
+    "SELECT d.datname FROM pg_catalog.pg_lock_status() l JOIN pg_catalog.pg_database d"
+    " ON l.objid OPERATOR(pg_catalog.=) d.oid WHERE l.classid OPERATOR(pg_catalog.=) 1262"
+    " AND l.mode OPERATOR(pg_catalog.=) ANY ('{ShareLock,AccessExclusiveLock}')"
+    " AND l.locktype OPERATOR(pg_catalog.=) 'object'";
+
+/// The caller of monitor::ask(). The timer is canceled when the query has ended.
+struct waiting_query {
+    runtime::timer wake;
+    std::string sql;
+    std::optional<std::string> answer{};
+};
+
+/// The caller of monitor::borrow_connection(). The timer is canceled when the check has ended.
+struct waiting_borrower {
+    runtime::timer wake;
+    connection_loan loan{};
+};
+
+void discard(probe_outcome& unused)
+{
+    if (const auto connection = std::exchange(unused, {}).connection) disconnect(*connection);
+}
+
 moment present()
 {
     return {clock::now(), std::chrono::system_clock::now()};
@@ -35,6 +59,13 @@ bool is_backend(const node_config& server, const cluster_config& config)
     const auto id = static_cast<std::size_t>(server.id);
     return id < config.nodes.size() && config.nodes[id].port == server.port &&
            config.nodes[id].hostname == server.hostname;
+}
+
+/// Returns false if a reload has changed any of the node's parameters.
+bool is_current(const node_config& server, const cluster_config& config)
+{
+    return is_backend(server, config) &&
+           config.nodes[static_cast<std::size_t>(server.id)] == server;
 }
 
 const char* text_of(trouble why)
@@ -54,10 +85,12 @@ const char* text_of(trouble why)
 
 /// What belongs to one kind of looks at one server.
 struct monitor::watcher {
-    watcher(runtime::executor home, const node_config& node, look_for purpose)
+    watcher(runtime::executor home, const node_config& node, look_for purpose,
+            std::function<void()> on_lost = {})
         : what(purpose),
           config(node),
-          wake(home)
+          wake(home),
+          standing(std::move(on_lost))
     {
     }
 
@@ -65,13 +98,15 @@ struct monitor::watcher {
     node_config config;  // a copy: a look must not see it change
     check_schedule schedule;
     runtime::timer wake;
-    std::shared_ptr<runtime::control_connection> kept;
-    std::shared_ptr<probe> kept_talk;
+    standing_connection standing;  // only looks at the role have one
+    probe_outcome offered;         // the health check that the next look relies on
+    std::deque<std::weak_ptr<waiting_query>> queries;
     clock::time_point reusable_until{};
     // PostgreSQL waits 5 s for the other connections to a database.
     static constexpr std::chrono::seconds lock_check_period{2};
     clock::time_point locks_checked_at =
         clock::now();             // in the future while the server refuses that
+    bool is_waiting = false;      // for its next probe
     bool lacks_database = false;  // at the last probe
     bool session_failed = false;  // since the last probe began
     bool session_saw_shutdown = false;
@@ -81,8 +116,8 @@ struct monitor::watcher {
 
 /// Made once for each node id, and kept until the end.
 struct monitor::node_watch {
-    node_watch(runtime::executor home, const node_config& node)
-        : look(home, node, look_for::role),
+    node_watch(runtime::executor home, const node_config& node, std::function<void()> on_lost)
+        : look(home, node, look_for::role, std::move(on_lost)),
           check(home, node, look_for::life),
           disk(home, node, look_for::space)
     {
@@ -100,6 +135,8 @@ struct monitor::node_watch {
     watcher check;
     watcher disk;
     std::shared_ptr<address_source> addresses;
+    std::weak_ptr<waiting_borrower> borrower;
+    clock::time_point lent_at{};  // when the health check's connection was lent, until it is back
 };
 
 monitor::monitor(boost::asio::io_context& control, const settings_ptr& settings,
@@ -134,7 +171,8 @@ void monitor::stop()
 {
     tasks_.stop();
     for (auto& at : watches_) {
-        if (const auto kept = std::exchange(at->look.kept, nullptr)) disconnect(*kept);
+        at->look.standing.close();
+        discard(at->look.offered);
     }
 }
 
@@ -147,11 +185,15 @@ runtime::awaitable<void> monitor::join()
 void monitor::reconfigure(cluster_config config)
 {
     always_assert(config.nodes.size() <= node_count_max);
+    for (auto& at : watches_) {
+        discard(at->look.offered);
+        if (const auto borrower = std::exchange(at->borrower, {}).lock()) borrower->wake.cancel();
+    }
     for (const auto& node : state_.config().nodes) {
         const auto id = static_cast<std::size_t>(node.id);
         if (id >= watches_.size() || is_backend(node, config)) continue;
         auto& look = watches_[id]->look;
-        if (const auto kept = std::exchange(look.kept, nullptr)) disconnect(*kept);
+        look.standing.close();
         look.unsupported = 0;
         look.schedule = {};
         checks_.put(node.id, {});
@@ -200,15 +242,48 @@ void monitor::probe_from(int node, clock::time_point from)
 {
     const auto id = static_cast<std::size_t>(node);
     if (id >= watches_.size()) return;
-    watches_[id]->look.schedule.want(from);
+    watches_[id]->look.schedule.request(from, clock::now());
     watches_[id]->look.wake.cancel();
+}
+
+runtime::awaitable<std::optional<std::string>> monitor::ask(int node, std::string sql)
+{
+    constexpr std::chrono::seconds wait_limit{1};
+    const auto id = static_cast<std::size_t>(node);
+    if (id >= watches_.size() || state_.decided().plan.is_active()) co_return std::nullopt;
+    const auto query =
+        std::make_shared<waiting_query>(runtime::timer{home_, wait_limit}, std::move(sql));
+    auto& look = watches_[id]->look;
+    std::erase_if(look.queries, [](const auto& each) { return each.expired(); });
+    look.queries.emplace_back(query);
+    look.wake.cancel();
+    static_cast<void>(co_await query->wake.async_wait(runtime::tuple_token));
+    co_return query->answer;
+}
+
+runtime::awaitable<connection_loan> monitor::borrow_connection(int node, check_login login)
+{
+    const auto id = static_cast<std::size_t>(node);
+    const auto pause = state_.pause_until_next_check(node);
+    if (id >= watches_.size() || !pause || state_.skips_check(node) ||
+        state_.config().nodes[id].health_login != login)
+        co_return connection_loan{};
+    auto& at = *watches_[id];
+    const auto until = at.check.schedule.due(pause) + login_sharing::patience;
+    if (until <= clock::now()) co_return connection_loan{};
+    const auto borrower = std::make_shared<waiting_borrower>(runtime::timer{home_, until});
+    at.borrower = borrower;
+    static_cast<void>(co_await borrower->wake.async_wait(runtime::tuple_token));
+    co_return std::move(borrower->loan);
 }
 
 void monitor::add_watchers()
 {
     const auto& nodes = state_.config().nodes;
     while (watches_.size() < nodes.size()) {
-        watches_.push_back(std::make_unique<node_watch>(home_, nodes[watches_.size()]));
+        const auto& node = nodes[watches_.size()];
+        watches_.push_back(
+            std::make_unique<node_watch>(home_, node, [this, id = node.id] { on_lost(id); }));
         auto& made = *watches_.back();
         tasks_.spawn([this, at = &made.look] { return watch(at); });
         tasks_.spawn([this, at = &made.check] { return watch(at); });
@@ -219,7 +294,9 @@ void monitor::add_watchers()
 runtime::awaitable<void> monitor::watch(watcher* at)
 {
     for (;;) {
+        at->is_waiting = true;
         co_await until_due(*at);
+        at->is_waiting = false;
         const auto begun = clock::now();
         at->schedule.begin(begun);
         const bool was_reported = std::exchange(at->session_failed, false);
@@ -246,20 +323,21 @@ runtime::awaitable<void> monitor::watch(watcher* at)
     }
 }
 
-/// A probe logs in, as a new client would. In a switchover, where probes follow each other closely
-/// and clients wait for them, a recent login is used again.
+/// A probe logs in, as a new client would, unless a health check has just done so. In a switchover,
+/// where probes follow each other closely and clients wait for them, a recent login is used again.
 runtime::awaitable<probe_outcome> monitor::run_probe(watcher& at)
 {
     constexpr std::chrono::milliseconds reuse_time{500};
     const auto now = clock::now();
-    const auto kept = std::exchange(at.kept, nullptr);
-    if (kept && now < at.reusable_until) {
-        auto outcome = co_await probe_again({.seen = {}, .connection = kept, .talk = at.kept_talk},
-                                            now + reuse_time);
-        outcome.seen.node = at.config.id;
-        if (outcome.connection || tasks_.is_stopped()) co_return outcome;
-    }
-    if (kept) disconnect(*kept);
+    probe_outcome outcome;
+    if (auto check = std::exchange(at.offered, {}); check.connection)
+        outcome =
+            co_await at.standing.probe_after(std::move(check), at.config, tls_, at.unsupported);
+    else if (at.standing.is_open() && now < at.reusable_until)
+        outcome = co_await at.standing.repeat_probe(at.unsupported, now + reuse_time);
+    outcome.seen.node = at.config.id;
+    if (outcome.connection || tasks_.is_stopped()) co_return outcome;
+    at.standing.prepare_for_login(at.config.login, tls_);
     at.reusable_until = state_.decided().plan.is_switchover ? now + reuse_time : now;
     const auto addresses =
         watches_[static_cast<std::size_t>(at.config.id)]->addresses_of(at.config, home_);
@@ -278,16 +356,16 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
     }
     if (at.what == look_for::role) {
         at.lacks_database = seen.verdict == verdict::refused && seen.sqlstate == "3D000";
-        at.kept = std::move(outcome.connection);
-        at.kept_talk = std::move(outcome.talk);
-        if (at.kept) keep_open(at);
+        at.standing.keep(outcome);
         auto& probed_at = seen.verdict == verdict::absent ? absent_at_ : present_at_;
         publish(state_.on(std::move(seen), present()));
         probed_at.at(static_cast<std::size_t>(at.config.id)) = begun;
         return;
     }
-    if (outcome.connection) disconnect(*outcome.connection);
-    if (at.what == look_for::space) return state_.on_disk_test(seen);
+    if (at.what == look_for::space) {
+        state_.on_disk_test(seen);
+        return discard(outcome);
+    }
     const bool is_test = !down_requests_.empty() && seen.verdict == verdict::answered;
     if (is_test && is_marked_down(read_work_file(down_requests_), seen.node)) {
         seen.verdict = verdict::absent;
@@ -295,6 +373,77 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
     }
     publish(state_.on_check(seen, begun, present()));
     checks_.put(seen.node, state_.statistics(seen.node));
+    if (seen.verdict != verdict::answered || !is_current(at.config, state_.config()))
+        discard(outcome);
+    pass_on(at.config, std::move(outcome));
+}
+
+/// Gives the connection of a health check to its borrower first, and then to the look at the role.
+void monitor::pass_on(const node_config& checked, probe_outcome check)
+{
+    auto& at = *watches_[static_cast<std::size_t>(checked.id)];
+    const auto borrower = std::exchange(at.borrower, {}).lock();
+    if (borrower) borrower->wake.cancel();
+    if (!check.connection) return;
+    if (!borrower) return offer_login(checked, std::move(check));
+    at.lent_at = clock::now();
+    borrower->loan.connection = check.connection;
+    borrower->loan.give_back = [weak = std::weak_ptr(self_), checked, check = std::move(check),
+                                until = at.lent_at + login_sharing::patience]() mutable {
+        const auto self = weak.lock();
+        if (!self || (*self)->tasks_.is_stopped() || clock::now() > until) return discard(check);
+        (*self)->offer_login(checked, std::move(check));
+    };
+}
+
+void monitor::offer_login(const node_config& checked, probe_outcome check)
+{
+    auto& at = *watches_[static_cast<std::size_t>(checked.id)];
+    auto& look = at.look;
+    at.lent_at = {};
+    look.wake.cancel();
+    const auto sharing = is_current(checked, state_.config()) ? sharing_of(look) : std::nullopt;
+    // A look with the standing connection may be running.
+    if (!sharing || !look.is_waiting ||
+        !sharing->uses_login(look.schedule.due(pause_of(look)), clock::now()))
+        return discard(check);
+    discard(look.offered);
+    look.offered = std::move(check);
+}
+
+/// Returns nullopt if the next look at the role must log in by itself, and on time.
+std::optional<login_sharing> monitor::sharing_of(const watcher& look) const
+{
+    const auto& node = look.config;
+    if (node.health_period.count() == 0 || state_.skips_check(node.id) ||
+        state_.decided().plan.is_active() || !look.schedule.is_routine() ||
+        pause_of(look) != node.look_period || !look.standing.can_follow_check(node, tls_))
+        return std::nullopt;
+    if (look.schedule.has_planned_probe())
+        return login_sharing{node.health_period, check_schedule::planned_pause_min};
+    return login_sharing{node.health_period, node.look_period};
+}
+
+clock::time_point monitor::due_time(watcher& at)
+{
+    const auto& nodes = state_.config().nodes;
+    const auto id = static_cast<std::size_t>(at.config.id);
+    if (id >= nodes.size() || !nodes[id].is_configured) return clock::time_point::max();
+    at.config = nodes[id];
+    const auto pause = pause_of(at);
+    if (at.what != look_for::role) return pause ? at.schedule.due(pause) : clock::time_point::max();
+    const auto due = at.schedule.due(pause);
+    const auto sharing = sharing_of(at);
+    if (!sharing) {
+        discard(at.offered);
+        return due;
+    }
+    const auto now = clock::now();
+    if (at.offered.connection) return now;
+    const auto& node = *watches_[id];
+    const bool is_lent = now < node.lent_at + login_sharing::patience;
+    return sharing->own_login_at(due, is_lent ? node.lent_at
+                                              : node.check.schedule.due(pause_of(node.check)));
 }
 
 std::optional<clock::duration> monitor::pause_of(const watcher& at) const
@@ -307,18 +456,20 @@ std::optional<clock::duration> monitor::pause_of(const watcher& at) const
 runtime::awaitable<void> monitor::until_due(watcher& at)
 {
     for (;;) {
-        const auto& nodes = state_.config().nodes;
-        const auto id = static_cast<std::size_t>(at.config.id);
-        auto due = clock::time_point::max();
-        if (id < nodes.size() && nodes[id].is_configured) {
-            at.config = nodes[id];
-            const auto pause = pause_of(at);
-            const bool is_off = at.what != look_for::role && !pause;
-            if (!is_off) due = at.schedule.due(pause);
-        }
+        const auto due = due_time(at);
         const auto now = clock::now();
+        const bool is_switchover = state_.decided().plan.is_switchover;
+        if (due > now && !is_switchover && at.standing.needs_login_state(at.config)) {
+            if (const auto failure = co_await at.standing.read_login_state())
+                on_query_failure(at, failure);
+            continue;
+        }
+        if (due > now && !at.queries.empty()) {
+            co_await run_query(at);
+            continue;
+        }
         auto wake_at = due;
-        if (at.kept && at.config.id == view()->primary && !state_.decided().plan.is_switchover &&
+        if (at.standing.is_open() && at.config.id == view()->primary && !is_switchover &&
             (due > now || at.schedule.is_routine())) {
             // A probe gives up this connection, and its login would wait for the lock.
             const clock::duration pause =
@@ -399,54 +550,54 @@ void monitor::wake_all()
     }
 }
 
-void monitor::keep_open(watcher& at)
-{
-    const auto on_news = [weak_self = std::weak_ptr(self_), node = at.config.id,
-                          weak_kept = std::weak_ptr(at.kept)](error_code failure) {
-        const auto self = weak_self.lock();
-        const auto kept = weak_kept.lock();
-        if (failure == boost::asio::error::operation_aborted || !self || !kept) return;
-        auto& present_one = (*self)->watches_[static_cast<std::size_t>(node)]->look.kept;
-        if (present_one != kept) return;  // the next probe or query has begun
-        disconnect(*std::exchange(present_one, nullptr));
-        (*self)->on_lost(node);
-    };
-    at.kept->stream.async_wait(runtime::control_connection::socket::wait_read, on_news);
-}
-
 void monitor::on_lost(int node)
 {
     publish(state_.on_disconnected(node, present()));
     on_kick(node, trouble::unspecified);
 }
 
-runtime::awaitable<void> monitor::leave_locked_databases(watcher& at)
+/// Runs the oldest query of ask().
+runtime::awaitable<void> monitor::run_query(watcher& at)
 {
-    // The next probe waits meanwhile.
-    constexpr std::chrono::milliseconds answer_limit{500};
-    const auto kept = std::exchange(at.kept, nullptr);
-    const auto talk = at.kept_talk;
-    const int node = at.config.id;
-    const auto failure = co_await find_locked_databases(*kept, *talk, clock::now() + answer_limit);
-    const bool is_refused = !failure && !talk->refusal().empty();  // do not fill the server's log
-    at.locks_checked_at = clock::now();
-    if (is_refused) at.locks_checked_at += unsupported_pause;
-    if (tasks_.is_stopped() || !is_backend(at.config, state_.config())) co_return disconnect(*kept);
-    const auto& locked = talk->locked_databases();
-    for (const auto& database : locked) leave_(node, database);
-    if (!failure && std::ranges::count(locked, at.config.login.database) == 0) {
-        at.kept = kept;
-        co_return keep_open(at);
+    const auto query = at.queries.front().lock();
+    at.queries.pop_front();
+    if (!query) co_return;
+    if (at.standing.is_open()) {
+        auto values = co_await at.standing.ask(query->sql);
+        if (values)
+            query->answer = values->empty() ? std::string{} : std::move(values->back());
+        else
+            on_query_failure(at, values.error());
     }
-    disconnect(*kept);
-    // The next login waits for the command, so it is back as early as those of the other
-    // components.
-    if (!failure)
-        at.schedule.want(clock::now());
-    else if (failure == errc::check_late)
+    query->wake.cancel();
+}
+
+/// Replaces the standing connection if a query has ended it. Slowness is no sign of a failure.
+void monitor::on_query_failure(watcher& at, error_code failure)
+{
+    if (at.standing.is_open() || tasks_.is_stopped() || !is_backend(at.config, state_.config()))
+        return;
+    if (failure == errc::check_late)
         at.schedule.want(clock::now() + watcher::lock_check_period);
     else
-        on_lost(node);
+        on_lost(at.config.id);
+}
+
+runtime::awaitable<void> monitor::leave_locked_databases(watcher& at)
+{
+    const auto locked = co_await at.standing.ask(locked_databases_query);
+    at.locks_checked_at = clock::now();
+    if (!locked) {
+        // Do not fill the server's log with a query that it rejects.
+        if (at.standing.is_open()) at.locks_checked_at += unsupported_pause;
+        co_return on_query_failure(at, locked.error());
+    }
+    for (const auto& database : *locked) leave_(at.config.id, database);
+    if (!std::ranges::contains(*locked, at.config.login.database)) co_return;
+    at.standing.close();
+    // The next login waits for the command, so it is back as early as those of the other
+    // components.
+    at.schedule.want(clock::now());
 }
 
 void monitor::kick(int node, trouble why)

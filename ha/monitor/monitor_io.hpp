@@ -4,7 +4,9 @@
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "core/runtime/tls/tls_context.hpp"
+#include "ha/client/connection_loan.hpp"
 #include "ha/client/probe_io.hpp"
+#include "ha/monitor/check_schedule.hpp"
 #include "ha/monitor/check_statistics.hpp"
 #include "ha/monitor/cluster_state.hpp"
 #include "ha/view/cluster_view.hpp"
@@ -38,10 +40,14 @@ enum class trouble : std::uint8_t {
 /// context, for its health check and for looks at its role, each at its own pace, so that a dead
 /// server holds up nothing. cluster_state decides, check_schedule says when.
 ///
-/// Every look is a new connection and a complete log-in: what still serves old sessions but lets
-/// nobody in (a smart shutdown) is found out. The connection of the last good look at a role stays
-/// open until the next one begins, and its loss starts both kinds of looks at once, so that a crash
-/// of a server is noticed when no session is there to tell.
+/// Every health check is a new connection and a complete log-in: what still serves old sessions but
+/// lets nobody in (a smart shutdown) is found out. A routine look at the role relies on that login
+/// (login_sharing), and any other look logs in by itself. The health check never waits for those
+/// that use its connection.
+///
+/// The connection of the last good look at a role stays open (standing_connection), and its loss
+/// starts both kinds of looks at once, so that a crash of a server is noticed when no session is
+/// there to tell.
 ///
 /// On the primary, that connection also finds the commands that need a database for themselves, so
 /// that pgtorii's own connections can leave it in time.
@@ -86,7 +92,8 @@ public:
     void take_report(std::optional<manager_report> report);
     void take_lags(const lag_reports& lags);
     void restrict(int node, local_restriction how);
-    /// Makes sure of a probe of the server's role that begins at `from` or later.
+    /// Makes sure of a probe of the server's role that begins at `from` or later. A request for
+    /// a later time must be repeated after each probe: see check_schedule::request().
     void probe_from(int node, clock::time_point from);
     /// `news` runs after each look, whether the view has changed or not.
     void tell(std::function<void()> news) { news_ = std::move(news); }
@@ -96,6 +103,15 @@ public:
     {
         leave_ = std::move(leave);
     }
+
+    /// Runs a quick query with one column as sr_check_user, and without a login. Returns its last
+    /// value, or an empty string if it has no row. Returns nullopt if it has failed or was not run
+    /// in time: the caller then uses a connection of its own. The query must leave the session as
+    /// it was.
+    runtime::awaitable<std::optional<std::string>> ask(int node, std::string sql);
+    /// Waits for the node's next health check if that logs in with `login`, and lends its
+    /// connection. One caller at a time.
+    runtime::awaitable<connection_loan> borrow_connection(int node, check_login login);
 
     /// A session saw trouble with the server: it is looked at soon. Any thread; cheap when many
     /// report the same.
@@ -113,6 +129,10 @@ private:
     runtime::awaitable<void> watch(watcher* at);
     runtime::awaitable<probe_outcome> run_probe(watcher& at);
     void take(watcher& at, probe_outcome outcome, clock::time_point begun);
+    void pass_on(const node_config& checked, probe_outcome check);
+    void offer_login(const node_config& checked, probe_outcome check);
+    std::optional<login_sharing> sharing_of(const watcher& look) const;
+    clock::time_point due_time(watcher& at);
     std::optional<clock::duration> pause_of(const watcher& at) const;
     runtime::awaitable<void> until_due(watcher& at);
     runtime::awaitable<void> measure_delays();
@@ -120,8 +140,9 @@ private:
     void add_watchers();
     void wake_all();
     void on_kick(int node, trouble why);
-    void keep_open(watcher& at);
     void on_lost(int node);
+    runtime::awaitable<void> run_query(watcher& at);
+    void on_query_failure(watcher& at, error_code failure);
     runtime::awaitable<void> leave_locked_databases(watcher& at);
     void publish(const cluster_view_ptr& next);
     void write_log();

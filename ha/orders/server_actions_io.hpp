@@ -6,8 +6,11 @@
 #include "ha/orders/failover_order.hpp"
 #include "ha/view/cluster_config.hpp"
 
+#include <functional>
 #include <map>
 #include <memory>
+#include <optional>
+#include <string>
 
 namespace pgtorii::ha {
 
@@ -27,6 +30,8 @@ struct order_target {
     node_config other;
     node_config sender;
     std::shared_ptr<idle_connections> idle;  ///< Null: each action has its own connections.
+    /// Runs a query on `node` without a login, as monitor::ask() does. May be empty.
+    std::function<runtime::awaitable<std::optional<std::string>>(std::string)> ask_quickly{};
 };
 
 /// Runs an action on a server that consists of SQL. Each one is bounded in time and can be

@@ -81,10 +81,17 @@ awaitable<void> set_standby_slots(sql_action& server, const standby_slots_change
 
 awaitable<order_result> survey_slots(const order_target& target)
 {
-    sql_action server{target, target.node};
-    const auto text = co_await server.ask(slot_survey_query());
-    auto result = server.result();
-    result.slots.survey = slot_survey_from(text);
+    order_result result{.is_done = true};
+    std::optional<std::string> text;
+    if (target.ask_quickly)
+        text = co_await target.ask_quickly("SET LOCAL search_path = pg_catalog; " +
+                                           slot_survey_query());
+    if (!text) {
+        sql_action server{target, target.node};
+        text = co_await server.ask(slot_survey_query());
+        result = server.result();
+    }
+    result.slots.survey = slot_survey_from(*text);
     co_return result;
 }
 

@@ -78,6 +78,14 @@ max_pool = 1
     core::cluster_operations* cluster() const override { return cluster_; }
     const ha::cluster_view_ptr& view() const override { return view_; }
     core::cluster_details details() const override { return {}; }
+    runtime::awaitable<std::optional<std::string>> ask_server(int, std::string) override
+    {
+        co_return std::nullopt;
+    }
+    runtime::awaitable<ha::connection_loan> borrow_connection(int, ha::check_login) override
+    {
+        co_return ha::connection_loan{};
+    }
     core::secret_failures last_secret_check() const override { return {}; }
     std::vector<std::string> unresolved_peers() const override { return {}; }
     ha::availability availability() const override { return ha::availability::serving; }

@@ -59,3 +59,47 @@ TEST_CASE("A report during a look asks for another one")
     CHECK(schedule.due(10s) == start + 100ms);  // due already
     CHECK(schedule.begin(start + 5s));
 }
+
+TEST_CASE("A replication check moves to the nearest health check")
+{
+    const login_sharing sharing{4s, 10s};
+    const auto due = start + 10s;
+    CHECK_FALSE(sharing.uses_login(due, due - 2s));
+    CHECK(sharing.uses_login(due, due - 1999ms));
+    CHECK(sharing.own_login_at(due, due + 2s) == due + 2s + login_sharing::patience);
+    CHECK(sharing.own_login_at(due, due + 2001ms) == due);
+
+    SECTION("but does not wait for one that hangs")
+    {
+        CHECK(sharing.own_login_at(due, due - 1s) == due);
+    }
+    SECTION("and keeps its period if health checks are rare")
+    {
+        const login_sharing rare{1h, 10s};
+        CHECK_FALSE(rare.uses_login(due, due - 5s));
+        CHECK(rare.own_login_at(due, due + 6s) == due);
+    }
+}
+
+TEST_CASE("A probe that is requested in advance is routine, and one for the present is not")
+{
+    auto schedule = looked_at_for(1ms);
+    schedule.request(start + 1s, start + 2ms);
+    schedule.request(start + 1s, start + 1001ms);
+    CHECK(schedule.due(10s) == start + 1s);
+    CHECK(schedule.is_routine());
+
+    SECTION("any probe settles it")
+    {
+        schedule.begin(start + 990ms);
+        schedule.request(start + 1s, start + 991ms);
+        schedule.end(start + 992ms);
+        CHECK(schedule.due(10s) == start + 992ms + 10s);
+    }
+    SECTION("an urgent request comes first")
+    {
+        schedule.request(start + 500ms, start + 500ms);
+        CHECK(schedule.due(10s) == start + 500ms);
+        CHECK_FALSE(schedule.is_routine());
+    }
+}
