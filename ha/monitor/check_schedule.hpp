@@ -76,15 +76,15 @@ private:
     bool is_reported_ = false;
 };
 
-/// Moves a routine replication check to the nearest health check, whose login it can then use. On
-/// average it keeps its period.
+/// Moves a routine replication check to the last health check before it, whose login it can then
+/// use. It waits only for one that is due at the same time, so that lag is not noticed later.
 class login_sharing {
 public:
     /// How long a health check may take before the other checks log in by themselves.
     static constexpr clock::duration patience = std::chrono::milliseconds(500);
 
     login_sharing(clock::duration health_period, clock::duration replication_period)
-        : margin_(std::min(health_period, replication_period) / 2)
+        : margin_(std::min(health_period, replication_period))
     {
     }
 
@@ -97,7 +97,7 @@ public:
     /// Returns when it stops waiting for the health check that is due at `health_check`.
     clock::time_point own_login_at(clock::time_point due, clock::time_point health_check) const
     {
-        return health_check <= due + margin_ ? std::max(due, health_check + patience) : due;
+        return health_check <= due + patience ? std::max(due, health_check + patience) : due;
     }
 
 private:

@@ -101,6 +101,7 @@ struct monitor::watcher {
     standing_connection standing;  // only looks at the role have one
     probe_outcome offered;         // the health check that the next look relies on
     std::deque<std::weak_ptr<waiting_query>> queries;
+    clock::time_point takes_queries_at{};  // in the future after one has ended the connection
     clock::time_point reusable_until{};
     // PostgreSQL waits 5 s for the other connections to a database.
     static constexpr std::chrono::seconds lock_check_period{2};
@@ -250,7 +251,9 @@ runtime::awaitable<std::optional<std::string>> monitor::ask(int node, std::strin
 {
     constexpr std::chrono::seconds wait_limit{1};
     const auto id = static_cast<std::size_t>(node);
-    if (id >= watches_.size() || state_.decided().plan.is_active()) co_return std::nullopt;
+    if (id >= watches_.size() || state_.decided().plan.is_active() ||
+        clock::now() < watches_[id]->look.takes_queries_at)
+        co_return std::nullopt;
     const auto query =
         std::make_shared<waiting_query>(runtime::timer{home_, wait_limit}, std::move(sql));
     auto& look = watches_[id]->look;
@@ -564,10 +567,13 @@ runtime::awaitable<void> monitor::run_query(watcher& at)
     if (!query) co_return;
     if (at.standing.is_open()) {
         auto values = co_await at.standing.ask(query->sql);
-        if (values)
+        if (values) {
             query->answer = values->empty() ? std::string{} : std::move(values->back());
-        else
+        } else {
+            if (!at.standing.is_open())
+                at.takes_queries_at = clock::now() + std::chrono::minutes{1};
             on_query_failure(at, values.error());
+        }
     }
     query->wake.cancel();
 }

@@ -60,14 +60,14 @@ TEST_CASE("A report during a look asks for another one")
     CHECK(schedule.begin(start + 5s));
 }
 
-TEST_CASE("A replication check moves to the nearest health check")
+TEST_CASE("A replication check moves to the health check before it, and is hardly ever late")
 {
     const login_sharing sharing{4s, 10s};
     const auto due = start + 10s;
-    CHECK_FALSE(sharing.uses_login(due, due - 2s));
-    CHECK(sharing.uses_login(due, due - 1999ms));
-    CHECK(sharing.own_login_at(due, due + 2s) == due + 2s + login_sharing::patience);
-    CHECK(sharing.own_login_at(due, due + 2001ms) == due);
+    CHECK_FALSE(sharing.uses_login(due, due - 4s));
+    CHECK(sharing.uses_login(due, due - 3999ms));
+    CHECK(sharing.own_login_at(due, due + 500ms) == due + 1s);
+    CHECK(sharing.own_login_at(due, due + 501ms) == due);
 
     SECTION("but does not wait for one that hangs")
     {
@@ -76,7 +76,7 @@ TEST_CASE("A replication check moves to the nearest health check")
     SECTION("and keeps its period if health checks are rare")
     {
         const login_sharing rare{1h, 10s};
-        CHECK_FALSE(rare.uses_login(due, due - 5s));
+        CHECK_FALSE(rare.uses_login(due, due - 10s));
         CHECK(rare.own_login_at(due, due + 6s) == due);
     }
 }
