@@ -45,9 +45,10 @@ constexpr parameter connections_rows[] = {
         .range(0, 0777)
         .octal()
         .from("4.4"),
-    row<&settings::worker_threads>("worker_threads", "0",
-                                   "Number of threads that serve clients; 0 starts one per CPU "
-                                   "core, within the CPU limit of the container or service.")
+    row<&settings::worker_threads>(
+        "worker_threads", "0",
+        "Maximum number of threads that serve clients; 0 allows one per CPU "
+        "core, within the CPU limit of the container or service.")
         .range(0, 1024)
         .ours(),
     row<&settings::user_client_limit_list>(

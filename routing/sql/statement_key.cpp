@@ -422,22 +422,23 @@ std::string without_block_integers(std::string_view sql)
 {
     constexpr std::size_t digit_count_max = 9;
     std::string key;
-    const char* copied = sql.data();
+    std::size_t copied = 0;
     lexer command{sql};
     for (auto body = command.next(); body.kind != token_kind::end; body = command.next()) {
         if (body.kind != token_kind::string || !body.text.starts_with('$')) continue;
         const auto tag_bytes = body.text.find('$', 1) + 1;
         lexer code{body.text.substr(tag_bytes, body.text.size() - 2 * tag_bytes)};
         for (auto each = code.next(); each.kind != token_kind::end; each = code.next()) {
-            const char* const end = each.text.data() + each.text.size();
+            const auto start = static_cast<std::size_t>(each.text.data() - sql.data());
+            const auto end = start + each.text.size();
             if (each.text.size() > digit_count_max || !std::ranges::all_of(each.text, is_digit) ||
-                is_word_part(*end))
+                is_word_part(sql[end]))
                 continue;
-            key.append(copied, each.text.data()).push_back('0');
+            key.append(sql.substr(copied, start - copied)).push_back('0');
             copied = end;
         }
     }
-    return key.append(copied, sql.data() + sql.size());
+    return key.append(sql.substr(copied));
 }
 
 }  // namespace pgtorii::routing

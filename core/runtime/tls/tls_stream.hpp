@@ -16,7 +16,7 @@ struct ssl_st;  // OpenSSL's SSL
 
 namespace pgtorii::runtime {
 
-class watched_descriptor;
+class watched_descriptor;  // NOLINT(cppcoreguidelines-virtual-class-destructor): it is final
 
 /// Whom a certificate names. It was verified.
 struct tls_certificate {
