@@ -241,11 +241,13 @@ void on_completed(session_state& session, server_connection& server, const proto
             return;
         const auto& facts = work.request.facts->statements[index];
         // These are never replayed, and finding their text would mean scanning the whole batch.
-        const bool needs_text = facts.kind != routing::statement_kind::select &&
-                                !routing::writes_rows(facts) && !routing::begins_or_ends(facts);
-        const auto text = needs_text ? work.progress.locator.text_of(*work.request.facts,
-                                                                     work.effects_text, index)
-                                     : std::string_view{};
+        using enum routing::statement_kind;
+        constexpr std::array textless{select, insert, update, delete_,
+                                      merge,  begin,  commit, rollback};
+        const auto text =
+            std::ranges::contains(textless, facts.kind)
+                ? std::string_view{}
+                : work.progress.locator.text_of(*work.request.facts, work.effects_text, index);
         apply(facts, text, facts.assignments);
         if (session.used_ids()) session.ids().on_completion(index, protocol::as_text(body));
     } else {
