@@ -259,7 +259,10 @@ void note_effects(session_state& session, server_connection& server, const state
             note_unknown_state(session, server, found.uncertainty);
     }
     // The code may have been replaced since its analysis.
-    if (found.has_replaceable_code) server.residue.add(residue::hidden_settings);
+    if (found.has_replaceable_code) {
+        server.residue.add(residue::hidden_settings);
+        session.checkout.prefer_last_connections();
+    }
     const bool pins_code =
         session.checkout.shares_connections() &&
         session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;

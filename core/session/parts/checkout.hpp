@@ -306,7 +306,8 @@ public:
     void log_foreign_settings() const;
 
     /// Makes later checkouts prefer the session's previous connections. After DDL, only the server
-    /// process that ran it has the new definitions in its caches.
+    /// process that ran it has the new definitions in its caches. After user code, a change of
+    /// client costs a reset.
     void prefer_last_connections() { prefers_last_connections_ = true; }
 
 private:

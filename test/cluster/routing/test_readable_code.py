@@ -1,6 +1,7 @@
 """DO blocks and dynamic SQL whose statements are known need no check on the server, and hide no effect."""
 
 import stage as stages
+from gate import Gate
 from server_cost import Meter
 from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER_TABLE, DIRECT, NO_CATALOG_CHECKS, ON_PRIMARY, READ, SESSIONS,
                    TRANSACTIONS, UNCACHED, expect, play, run)
@@ -51,6 +52,19 @@ def test_execute_of_a_constant_moves_no_read_to_a_standby_or_into_the_cache(clus
         expect(client, "SELECT inet_server_port() * f('')", str(cluster.primary.port))
 
     play(cluster, run_case, stages.CACHED_SESSIONS, weights=(0, 1), **NO_CATALOG_CHECKS)
+
+
+def test_clients_that_run_code_return_to_their_connections_and_so_need_no_reset(cluster):
+    cluster.run("CREATE FUNCTION public.own_process() RETURNS int LANGUAGE plpgsql"
+                " AS 'BEGIN RETURN pg_backend_pid(); END'")
+    with Gate(cluster, pool_mode="transaction", worker_threads=1, weights=(1, 0), **NO_CATALOG_CHECKS) as gate, \
+            gate.wire() as first, gate.wire() as second:
+        clients, call = (first, second), "SELECT public.own_process()"
+        first.query(call)  # reads the catalog
+        processes = [client.query(f"BEGIN; {call}").one for client in clients]
+        for client in clients:
+            client.query("COMMIT")
+        assert [client.query(call).one for client in clients * 3] == processes * 3
 
 
 # DO ------------------------------------------------------------------------------------------------------------------
