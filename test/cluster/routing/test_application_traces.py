@@ -4,6 +4,7 @@ The files in traces/ are written by `bench/applications --record`, and support/t
 """
 
 import functools
+import itertools
 import re
 import subprocess
 from collections import Counter
@@ -12,7 +13,8 @@ from pathlib import Path
 import harness
 import server_log
 import traces
-from gate import Gate
+from gate import NEVER, Gate
+from stage import NO_CATALOG_CHECKS
 
 TRACES = Path(__file__).parent / "traces"
 ROLE = "application"
@@ -82,6 +84,45 @@ def check(cluster, application: str, **settings) -> None:
 
 def test_mediawiki_reads_on_standbys_in_plain_transactions(cluster):
     check(cluster, "mediawiki")
+
+
+def primary_statements(gate: Gate, sessions: list[list[str]]) -> list[str]:
+    """Lets MediaWiki's sessions take turns, each one statement behind the last. Returns all that the primary runs."""
+    log = gate.cluster.primary.log
+    gate.barrier()
+    mark = log.mark()
+    clients = [gate.wire(user=ROLE, database="mediawiki") for _ in sessions]
+    for turn in itertools.zip_longest(*([None] * delay + texts for delay, texts in enumerate(sessions))):
+        for client, text in zip(clients, turn):
+            assert text is None or not client.query(text).error, text
+    for client in clients:
+        client.close()
+    gate.barrier()
+    return [each.text for each in server_log.entries(log.since(mark)) if each.database == "mediawiki"]
+
+
+def mediawiki_sessions() -> list[list[str]]:
+    messages = traces.parse((TRACES / "mediawiki.trace").read_text())
+    return [[each.fields[0] for each in group if each.name == "Query"]
+            for _, group in itertools.groupby(messages, lambda each: each.session)]
+
+
+def counting_gate(cluster, **settings) -> Gate:
+    """No statement on the primary depends on a timer."""
+    return Gate(cluster, limits={"deferred_begin": NEVER, "deferred_read": NEVER},
+                **settings_of_init(cluster) | NO_RACE | NO_CATALOG_CHECKS | settings)
+
+
+def test_mediawiki_costs_the_primary_little(cluster):
+    sessions = mediawiki_sessions()
+    page_views = 3 * sessions[:1]  # the other sessions also write
+    for pool_mode in ("session", "transaction"):
+        with counting_gate(cluster, pool_mode=pool_mode) as gate:
+            primary_statements(gate, sessions)  # fills the catalog cache
+            ran = primary_statements(gate, page_views)
+            assert 0 < len(ran) <= sum(map(len, page_views)) / 2, (pool_mode, ran)
+            ran = primary_statements(gate, sessions)
+            assert len(ran) <= sum(map(len, sessions)), (pool_mode, ran)
 
 
 def test_tryton_reads_on_standbys_at_repeatable_read(cluster):
