@@ -117,6 +117,7 @@ void begin_during_read(session_state& session)
     if (!primary || has_sent_begin(*primary) || !may_begin_on(session.cluster(), *primary) ||
         lacks_settings(session.record, session.checkout, *primary))
         return;
+    send_application_name(session, *primary);
     primary->transaction_settings = 0;
     send_internal_query(session.worker(), *primary,
                         session.record.tracker.modes().begin_statement(false));

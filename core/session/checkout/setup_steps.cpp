@@ -1,6 +1,5 @@
 #include "core/session/checkout/setup_steps.hpp"
 
-#include "core/base/sql_text.hpp"
 #include "core/catalog/database_catalog.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
@@ -506,11 +505,6 @@ task<connection_readiness> replay_state(session_state& session, server_connectio
     const bool is_usable =
         session.is_main(server) || (!server.is_broken() && server.ledger.is_idle());
     co_return is_usable ? connection_readiness::ready : connection_readiness::lost;
-}
-
-std::string application_name_sql(const client& client)
-{
-    return "SET application_name TO " + quote_literal(client.application_name());
 }
 
 task<bool> replay_settings(session_state& session, server_connection& server)

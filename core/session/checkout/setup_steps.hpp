@@ -53,13 +53,6 @@ inline constexpr std::array follow_ups{
 
 // Replays a session's settings on a server connection.
 
-/// Returns true if the server's application_name differs from the client's.
-inline bool lacks_application_name(const client& client, const server_connection& server)
-{
-    return server.status != 'E' && server.application_name != client.application_name();
-}
-/// Returns the statement that sets the client's application_name.
-std::string application_name_sql(const client& client);
 /// Replays the session's settings. Must complete before any message of the client is sent.
 runtime::task<bool> replay_settings(session_state& session, server_connection& server);
 /// Replays replayed_state::missing_definitions() on a connection that is outside a transaction.

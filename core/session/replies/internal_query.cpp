@@ -1,5 +1,6 @@
 #include "core/session/replies/internal_query.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/session_state.hpp"
@@ -109,6 +110,17 @@ task<std::optional<std::string>> run_state_query(session_state& session, server_
     co_return result ? std::optional{result.value()} : std::nullopt;
 }
 
+std::string application_name_sql(const client& client)
+{
+    return "SET application_name TO " + quote_literal(client.application_name());
+}
+
+void send_application_name(session_state& session, server_connection& server)
+{
+    if (lacks_application_name(session.client, server))
+        send_internal_query(session.worker(), server, application_name_sql(session.client));
+}
+
 bool may_begin_on(const cluster_context& cluster, const server_connection& server)
 {
     return server.node() == cluster.view->primary || server.node() == cluster.view->leaving;
@@ -126,7 +138,10 @@ task<bool> replay_transaction(session_state& session, server_connection& server)
     }
     const bool begins = server.status == 'I';
     if (begins && lacks_settings(record, session.checkout, server)) co_return false;
-    if (begins) server.transaction_settings = 0;
+    if (begins) {
+        send_application_name(session, server);
+        server.transaction_settings = 0;
+    }
 
     auto statements =
         record.settings.transaction_statements(server.transaction_settings, is_standby);

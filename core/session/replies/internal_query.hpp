@@ -35,6 +35,17 @@ runtime::task<query_result> run_internal(session_state& session, server_connecti
 runtime::task<std::optional<std::string>>
 run_state_query(session_state& session, server_connection& server, std::string_view sql);
 
+/// Returns true if the server's application_name differs from the client's.
+inline bool lacks_application_name(const client& client, const server_connection& server)
+{
+    return server.status != 'E' && server.application_name != client.application_name();
+}
+/// Returns the statement that sets the client's application_name.
+std::string application_name_sql(const client& client);
+/// Sends that statement without waiting, if the connection lacks it. It must precede BEGIN: a
+/// rollback would restore another client's name, and the session would adopt that.
+void send_application_name(session_state& session, server_connection& server);
+
 // Rebuilds the session's transaction on a connection that lacks it.
 
 /// Returns true if a deferred BEGIN may be sent on `server`. A switchover waits for such a

@@ -10,6 +10,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/session_state.hpp"
 #include "core/session/replies/forwarding.hpp"
+#include "core/session/replies/internal_query.hpp"
 #include "protocol/writer.hpp"
 #include "routing/catalog/queries.hpp"
 
@@ -252,8 +253,7 @@ void send_request(session_state& session, server_connection& server, const reque
     always_assert(!begins || (is_new && work.request.sends_deferred_begin));
     const bool resets = may_reset_inline(session, framing, server);
     if (is_new) begin_request(session, server, framing, bytes, main);
-    if (lacks_application_name(session.client, server) && server.ledger.is_idle())
-        send_internal_query(session.worker(), server, application_name_sql(session.client));
+    if (server.ledger.is_idle()) send_application_name(session, server);
     if (!server.names_to_close.empty() && server.ledger.is_idle())
         close_dropped_statements(session.worker(), session.record, server,
                                  framing.type != request_framing::kind::extended);

@@ -73,6 +73,24 @@ def test_the_primary_gets_the_settings_however_it_comes_to_be_needed(cluster):
                 assert client.parameters["TimeZone"] == "Asia/Tokyo"
 
 
+def test_a_rollback_keeps_the_application_name_after_a_late_begin(cluster):
+    cluster.run("CREATE OR REPLACE FUNCTION a.doze() RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_sleep(0.1)'")
+    with Gate(cluster, pool_mode="transaction", limits={"deferred_read": 20}, **SETTINGS) as gate:
+        client, *others = (gate.wire(application_name=name) for name in ("own", "other", "other", "other"))
+        for steps in 2 * (["BEGIN"], ["BEGIN", "SELECT a.doze()"]):  # again without catalog lookups
+            # Leave another name on all connections.
+            for sql, other in itertools.product(("BEGIN", "INSERT INTO b.t VALUES (1)", "COMMIT"), others):
+                other.query(sql)
+            for each in steps:
+                client.query(each)
+            cluster.primary.wait_for_backends("state = 'idle in transaction'")
+            client.query("INSERT INTO a.t VALUES (1)")
+            client.query("ROLLBACK")
+            assert client.parameters["application_name"] == client.query("SHOW application_name").one == "own", steps
+        for each in (client, *others):
+            each.close()
+
+
 def test_an_error_on_the_standby_fails_the_transaction(cluster):
     with Gate(cluster, limits=HELD_BEGIN, **SETTINGS) as gate, gate.wire() as client:
         set_up(client, "a", "Asia/Tokyo")
