@@ -203,7 +203,7 @@ bool must_discard_plans(const session_state& session, server_connection& server)
         return due_if(lacks_settings(record, checkout, server) && !work.request.needs_no_settings,
                       due::as_reset);
     case setup_step::application_name:  // Its Query drops the unnamed statement.
-        return due_if(lacks_application_name(client, server),
+        return due_if(lacks_application_name(client, server) && !work.request.needs_no_settings,
                       work.needed_statements.empty() ? due::with_request : due::now);
     case setup_step::definitions:
         return due_if(server.status == 'I' && lacks_definitions(session, server));

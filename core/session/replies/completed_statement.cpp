@@ -228,6 +228,9 @@ void apply_effects(session_state& session, server_connection& server,
         standby && facts.kind == statement_kind::rollback_to_savepoint &&
         !standby->custom_names.statement_for(record.custom_names).empty())
         record.tracker.keep_transaction();
+    // On a standby, the new default is always READ COMMITTED; see route_setup().
+    if (facts.changes_default_isolation && server.isolation != connection_isolation::read_committed)
+        server.isolation = connection_isolation::unknown;
     // A standby that has joined before the first query has the former isolation level.
     if (facts.begin_isolation != routing::isolation::unspecified &&
         !session.transaction.has_read_elsewhere())

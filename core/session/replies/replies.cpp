@@ -132,6 +132,18 @@ bool reports_reset(session_work& work, const protocol::step& reply)
            running->change != setting_change::set_local;
 }
 
+/// Returns true if a standby is running the client's SET of application_name; see route_setup().
+bool runs_set_of_name(session_state& session, const server_connection& standby)
+{
+    const auto& work = session.work();
+    const auto sets_name = [](const routing::statement_facts& each) {
+        return each.change == routing::setting_change::set && each.name == "application_name";
+    };
+    return session.transaction.status() == 'I' && session.transaction.is_in_request() &&
+           work.progress.node() == standby.node() && work.request.facts &&
+           std::ranges::any_of(work.request.facts->statements, sets_name);
+}
+
 /// Handles a ParameterStatus for application_name, which is not kept in session_settings. On a
 /// shared connection RESET restores the name of the client that opened it, and the server reports
 /// every change anyway. Returns true to forward the message.
@@ -142,7 +154,7 @@ bool on_application_name(session_state& session, server_connection& server, std:
     auto& work = session.work();
     server.application_name = value;
     if ((work.internal.is_reading() && !work.internal.reports_parameters()) ||
-        &server != session.checkout.main_connection())
+        (&server != session.checkout.main_connection() && !runs_set_of_name(session, server)))
         return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;

@@ -9,6 +9,7 @@
 #include "protocol/byte_reader.hpp"
 #include "routing/catalog/code_summary.hpp"
 #include "routing/sql/builtin_names.hpp"
+#include "routing/sql/set_config.hpp"
 #include "routing/sql/transaction_time.hpp"
 
 #include <algorithm>
@@ -142,11 +143,75 @@ routing::session_traits traits_for(session_state& session, const routing::query_
 /// restrict them.
 bool is_accepted_everywhere(std::string_view name)
 {
-    constexpr auto names = std::to_array<std::string_view>(
-        {"bytea_output", "client_encoding", "client_min_messages", "datestyle",
-         "extra_float_digits", "intervalstyle", "lock_timeout", "search_path",
-         "standard_conforming_strings", "statement_timeout", "timezone", "work_mem"});
+    constexpr auto names = std::to_array<std::string_view>({"application_name",
+                                                            "bytea_output",
+                                                            "client_encoding",
+                                                            "client_min_messages",
+                                                            "datestyle",
+                                                            "extra_float_digits",
+                                                            "idle_in_transaction_session_timeout",
+                                                            "intervalstyle",
+                                                            "jit",
+                                                            "lock_timeout",
+                                                            "max_parallel_workers_per_gather",
+                                                            "plan_cache_mode",
+                                                            "random_page_cost",
+                                                            "row_security",
+                                                            "search_path",
+                                                            "standard_conforming_strings",
+                                                            "statement_timeout",
+                                                            "synchronous_commit",
+                                                            "timezone",
+                                                            "work_mem"});
+    static_assert(std::ranges::is_sorted(names));
     return std::ranges::binary_search(names, name);
+}
+
+/// Returns true for a SET that has the same outcome on any server.
+bool is_setup_statement(const routing::statement_facts& set)
+{
+    if (set.change != routing::setting_change::set || set.is_from_current || set.effects_unknown)
+        return false;
+    if (set.kind == statement_kind::set) return is_accepted_everywhere(set.name);
+    // SET SESSION CHARACTERISTICS. A standby's report of the access mode would not reach the
+    // client.
+    return set.kind == statement_kind::set_transaction &&
+           set.begin_isolation == routing::isolation::read_committed && !set.begin_read_only &&
+           !set.begin_read_write;
+}
+
+/// The same for a SELECT of set_config().
+bool is_setup_call(session_state& session, const sole_statement& call)
+{
+    const auto is_accepted = [&](const routing::assignment& each) {
+        return each.change == routing::setting_change::set && is_accepted_everywhere(each.name) &&
+               each.name != "application_name" &&  // see on_application_name()
+               session.record.settings.can_record(each.sql);
+    };
+    const auto& rules = *session.client.rules();
+    return std::ranges::all_of(call.assignments, is_accepted) &&
+           !call.facts->matches_query_pattern && rules.is_read_by_text(*call.facts) &&
+           rules.may_balance_after(call.facts->first()) &&
+           possible_effects(session, call.facts, false).state ==
+               routing::statement_effects::recorded_settings;
+}
+
+/// Returns true if the request consists of such statements, and the session can record them.
+bool is_setup_request(session_state& session, const request_framing& framing)
+{
+    const auto& settings = session.record.settings;
+    const auto input = session.client.unread();
+    if (const auto sole = sole_statement_of(input, session.work(), framing)) {
+        if (!sole->assignments.empty()) return is_setup_call(session, *sole);
+        return is_setup_statement(sole->facts->first()) && settings.can_record(sole->sql);
+    }
+    const auto& batch = session.work().request.facts;
+    if (framing.type != request_framing::kind::query || !framing.is_whole || !framing.has_end ||
+        !batch || batch->statements.size() > routing::assignment_count_max ||
+        !std::ranges::all_of(batch->statements, is_setup_statement))
+        return false;
+    const auto sql = whole_query_text(input);
+    return sql && settings.can_record(*sql);
 }
 
 }  // namespace
@@ -401,13 +466,7 @@ void route_setup(session_state& session, const request_framing& framing, request
 {
     const auto& client = session.client;
     const auto& rules = *client.rules();
-    const auto statement = sole_statement_of(client.unread(), session.work(), framing);
-    if (!statement || route.choice.reason != routing::reason::statement_kind) return;
-    const auto& set = statement->facts->first();
-    if (set.kind != routing::statement_kind::set || set.change != routing::setting_change::set ||
-        set.is_from_current || set.effects_unknown || !is_accepted_everywhere(set.name) ||
-        !session.record.settings.can_record(statement->sql))
-        return;
+    if (route.choice.target != target::primary || !is_setup_request(session, framing)) return;
     // With `always`, a SET keeps all later reads on the primary.
     const bool may_leave_primary =
         rules.is_balancing() &&

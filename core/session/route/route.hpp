@@ -120,7 +120,8 @@ inline bool is_setting_up(const session_state& session)
            !session.record.tracker.has_session_written() && session.transaction.status() == 'I';
 }
 
-/// Sends a request to the session's standby if it is a SET that every server accepts alike.
+/// Sends a request to the session's standby if it only makes settings that every server accepts
+/// alike.
 void route_setup(session_state& session, const request_framing& framing, request_route& route);
 
 // Makes the route of a read independent of how its driver packs and times the messages, for
