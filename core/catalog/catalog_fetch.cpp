@@ -1,6 +1,7 @@
 #include "core/catalog/catalog_fetch.hpp"
 
 #include "core/base/ascii.hpp"
+#include "routing/catalog/name_resolver.hpp"
 #include "routing/catalog/node_tree.hpp"
 #include "routing/catalog/queries.hpp"
 
@@ -119,6 +120,16 @@ bool add_path_query(internal_connection& connection, const routing::catalog_name
     return !changes_user;
 }
 
+/// Returns the namespace whose search path `wanted` asks for.
+const routing::catalog_namespace& namespace_of_path(const routing::catalog_namespace& space,
+                                                    const fetched_rows& wanted)
+{
+    const auto& path = wanted.lower_bound({entry_kind::search_path})->first;
+    return routing::namespace_key_of(path) == space.key || !space.without_role
+               ? space
+               : *space.without_role;
+}
+
 void append_element(std::string& array, const routing::entry_key& key)
 {
     array += array.empty() ? "\"" : ",\"";
@@ -176,7 +187,7 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
     // A search path needs a new transaction: it comes from the server's caches, which an open
     // transaction may not have updated.
     if (link.status == 'I' || has_path) begin_lookup_transaction(connection, link.status != 'I');
-    if (has_path && !add_path_query(connection, space) && !arrays.empty())
+    if (has_path && !add_path_query(connection, namespace_of_path(space, into)) && !arrays.empty())
         begin_lookup_transaction(connection);
     for (const auto& [kind, elements] : arrays) {
         if (kind == entry_kind::environment || kind == entry_kind::any_relation)

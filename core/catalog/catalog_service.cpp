@@ -113,10 +113,16 @@ const routing::catalog_namespace_ptr& catalog_service::space_of(const asker& who
     for (const auto& each : statements) space_key_.append(each).push_back('\0');
     auto& space = spaces_[space_key_];
     if (!space) {
-        space = std::make_shared<routing::catalog_namespace>();
-        space->key = key_of(*who.pool, statements);
-        space->statements = std::move(statements);
-        space_bytes_ += 2 * sizeof(routing::catalog_namespace) + 3 * space_key_.size();
+        const auto make_namespace = [&](std::vector<std::string> with) {
+            auto made = std::make_unique<routing::catalog_namespace>();
+            made->key = key_of(*who.pool, with);
+            made->statements = std::move(with);
+            space_bytes_ += 2 * sizeof(routing::catalog_namespace) + 3 * space_key_.size();
+            return made;
+        };
+        space = make_namespace(std::move(statements));
+        if (auto others = settings.namespace_statements("role"); others != space->statements)
+            space->without_role = make_namespace(std::move(others));
     }
     settings.remember_namespace(space);
     return settings.known_namespace();

@@ -10,8 +10,12 @@ routing::resolution database_catalog::resolve(const routing::catalog_namespace& 
                                               const routing::query_facts& text,
                                               routing::revision min_revision)
 {
+    // A lookup may have failed because only the role is allowed to run the statements.
+    const bool may_omit_role = space.without_role && space.failure_count == 0;
     std::unique_lock guard{mutex_};
-    auto found = routing::resolve_text(store_, min_revision, space.key, text);
+    auto found = may_omit_role ? routing::resolve_for_role(store_, min_revision, space.key,
+                                                           space.without_role->key, text)
+                               : routing::resolve_text(store_, min_revision, space.key, text);
     if (found.may_shadow_object) name_hidden_at_ = clock::now();
     guard.unlock();
     if (!found.custom_settings.empty() || found.facts.computes_setting_name)

@@ -108,12 +108,14 @@ public:
     static bool have_same_characteristics(const link_settings_ptr& one,
                                           const link_settings_ptr& other);
 
+    using omitted_setting = std::optional<std::string_view>;
     /// The part of the record by which names in SQL resolve (search_path, role, session user, the
     /// encoding of the names), in order: a fresh link that runs these finds what the session finds.
-    /// With what the present transaction has set. The record must be certain.
-    std::vector<std::string> namespace_statements() const;
+    /// With what the present transaction has set. The record must be certain. The statements for
+    /// the setting `omitted` are left out.
+    std::vector<std::string> namespace_statements(omitted_setting omitted = {}) const;
     /// The same by the committed record alone, whatever code has changed.
-    std::vector<std::string> recorded_namespace() const;
+    std::vector<std::string> recorded_namespace(omitted_setting omitted = {}) const;
     /// Code has changed these on the primary, or may have, and the server has told how they are: it
     /// takes the place of the record in namespace_statements(). Empty: the record is right again.
     void observe_namespace(std::vector<std::string> statements);

@@ -51,13 +51,14 @@ std::vector<std::string> session_settings::statements_after(std::uint64_t versio
     return statements;
 }
 
-std::vector<std::string> session_settings::recorded_namespace() const
+std::vector<std::string> session_settings::recorded_namespace(omitted_setting omitted) const
 {
     // Collect the settings that affect name lookup. A RESET needs no statement: a new connection
     // has the default, and the earlier SET is no longer recorded.
     std::vector<const entry*> deciding;
     for (const auto& [name, each] : kept().entries) {
-        if (routing::is_namespace_setting(name) && !each.is_reset) deciding.push_back(&each);
+        if (routing::is_namespace_setting(name) && !each.is_reset && omitted != name)
+            deciding.push_back(&each);
     }
     std::ranges::sort(deciding, {}, [](const entry* each) { return each->version; });
     std::vector<std::string> statements;
@@ -65,13 +66,16 @@ std::vector<std::string> session_settings::recorded_namespace() const
     return statements;
 }
 
-std::vector<std::string> session_settings::namespace_statements() const
+std::vector<std::string> session_settings::namespace_statements(omitted_setting omitted) const
 {
     std::vector<std::string> statements;
-    if (kept().observed.empty()) statements = recorded_namespace();
-    for (const auto& each : kept().observed) statements.push_back(each.sql);
+    if (kept().observed.empty()) statements = recorded_namespace(omitted);
+    for (const auto& each : kept().observed) {
+        if (omitted != each.name) statements.push_back(each.sql);
+    }
     for (const auto& each : kept().uncommitted) {
-        if (moves_names(each)) statements.push_back(as_session_level(each.sql));
+        if (moves_names(each) && omitted != each.name)
+            statements.push_back(as_session_level(each.sql));
     }
     return statements;
 }

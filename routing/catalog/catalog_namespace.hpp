@@ -16,6 +16,9 @@ struct catalog_namespace {
     /// The statements that apply these settings to a new connection of the session's pool, in
     /// order.
     std::vector<std::string> statements;
+    /// The same settings without SET ROLE, or null if there is none. Only its key and statements
+    /// are used.
+    std::unique_ptr<const catalog_namespace> without_role;
     /// A hash of these settings as a server reported them at the last lookup. Only the owning
     /// worker uses it.
     std::size_t signature = 0;

@@ -39,6 +39,19 @@ entry_kind entry_kind_of(name_use::kind what)
     }
 }
 
+/// Returns true if the role may decide which object an unqualified name means: through "$user", or
+/// by lacking USAGE on a schema whose relation or type would hide another. Otherwise the role only
+/// decides whether the server finds the object.
+bool depends_on_role(const name_entry& entry, entry_kind kind, const name_scope& scope)
+{
+    const auto count = std::ranges::count_if(entry.matches, [&scope](const auto& each) {
+        return std::ranges::contains(scope.schemas, each.schema);
+    });
+    return (kind <= entry_kind::type_name && count > 1) ||
+           (count < std::ssize(entry.matches) &&
+            std::ranges::contains(scope.schemas, std::string{}));
+}
+
 }  // namespace
 
 name_scope name_scope::derived(std::string_view setting, std::string_view user)
@@ -123,6 +136,10 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
     const auto* const entry = find<name_entry>(key, is_fixed);
     candidates found;
     if (!entry) return found;
+    if (scope.is_for_any_role && use.schema.empty() && depends_on_role(*entry, kind, scope)) {
+        needs_role_ = true;
+        return found;
+    }
     found.has_domain = entry->has_domain;
     if (use.schema.empty() || use.schema == "pg_catalog")
         found.builtin_volatility = entry->builtin_volatility;
@@ -169,6 +186,11 @@ entry_key path_key(const catalog_store& store, std::string_view namespace_key)
     const auto environment = store.peek({});
     return {entry_kind::search_path, 0,
             fmt::format("{:x} {}", environment ? environment->version : 0, namespace_key)};
+}
+
+std::string_view namespace_key_of(const entry_key& path)
+{
+    return std::string_view{path.name}.substr(path.name.find(' ') + 1);
 }
 
 }  // namespace pgtorii::routing

@@ -16,6 +16,8 @@ struct name_scope {
     /// The server has reported `schemas`. Otherwise the role may lack USAGE on any of them, so a
     /// match hides no later one.
     bool is_exact = false;
+    /// The role is not known. `user` is empty, and so is the schema that stands for "$user".
+    bool is_for_any_role = false;
 
     /// Returns the scope of code that runs as `user` under the search_path `setting`.
     static name_scope derived(std::string_view setting, std::string_view user);
@@ -64,6 +66,9 @@ public:
     bool may_shadow_object() const { return may_shadow_object_; }
     /// Returns true if a stale relation was used because its lookup has been postponed.
     bool is_provisional() const { return !postponed_.empty(); }
+    /// Returns true if a name was left unresolved because its scope is for any role, but its
+    /// meaning is not the same for all.
+    bool needs_role() const { return needs_role_; }
     bool is_complete() const { return missing_.empty(); }
     /// Returns the keys that must be read, and those worth prefetching with them.
     std::vector<entry_key> take_missing();
@@ -83,10 +88,13 @@ private:
     name_mask names_ = 0;
     bool has_unreadable_object_ = false;
     bool may_shadow_object_ = false;
+    bool needs_role_ = false;
 };
 
 /// Returns the cache key of a resolved search path. The key includes the version of the schemas,
 /// roles and their privileges, so the entry is valid until they change.
 entry_key path_key(const catalog_store& store, std::string_view namespace_key);
+/// Returns the namespace key from which path_key() has made `path`.
+std::string_view namespace_key_of(const entry_key& path);
 
 }  // namespace pgtorii::routing

@@ -59,7 +59,9 @@ public:
           follows_any_relation_(follows_any_relation)
     {
     }
-    resolution run(std::string_view namespace_key, const query_facts& text);
+    /// With `is_for_any_role`, the result holds whichever role is set in that namespace, unless it
+    /// has `needs_role`.
+    resolution run(std::string_view namespace_key, bool is_for_any_role, const query_facts& text);
 
 private:
     using origin = call_context::origin;

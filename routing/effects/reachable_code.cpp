@@ -43,6 +43,15 @@ unsigned effects_of_coercion(unsigned effects)
                        reads_transaction_time | runs_dynamic_sql);
 }
 
+/// Returns true if name_scope::derived() tells all that matters of this path for any role. Only the
+/// server knows how it folds the case of non-ASCII names, and where it creates tables.
+bool suits_any_role(const path_entry& path)
+{
+    const auto is_temporary = [](const std::string& each) { return is_temp_schema(each); };
+    return !path.is_catalog_hidden && std::ranges::none_of(path.setting, is_high) &&
+           std::ranges::none_of(name_scope::derived(path.setting, {}).schemas, is_temporary);
+}
+
 }  // namespace
 
 call_context code_walk::with_scope(call_context context, const std::optional<std::string>& path,
@@ -52,6 +61,7 @@ call_context code_walk::with_scope(call_context context, const std::optional<std
     const auto& outer = scopes_[context.scope];
     auto inner =
         name_scope::derived(path.value_or(outer.setting), user.empty() ? outer.user : user);
+    inner.is_for_any_role = outer.is_for_any_role && user.empty();
     const auto known = std::ranges::find(scopes_, inner);
     context.scope = static_cast<std::uint16_t>(known - scopes_.begin());
     if (known == scopes_.end()) scopes_.push_back(std::move(inner));
@@ -448,7 +458,8 @@ void code_walk::finish()
         facts_.read_keys.emplace(facts_.tables).add(table_keys{facts_.trees});
 }
 
-resolution code_walk::run(std::string_view namespace_key, const query_facts& text)
+resolution code_walk::run(std::string_view namespace_key, bool is_for_any_role,
+                          const query_facts& text)
 {
     environment_ = names_.find<environment_entry>({});
     const auto key = path_key(store_, namespace_key);
@@ -462,9 +473,15 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
         may_have_scalar_field_ |= each.may_have_scalar_field;
     }
     code.compact();
-    if (path) {
+    if (path && is_for_any_role) {
+        result_.needs_role = !suits_any_role(*path);
+        if (result_.needs_role) return std::move(result_);
+        scopes_.emplace_back(name_scope::derived(path->setting, {})).is_for_any_role = true;
+    } else if (path) {
         scopes_.push_back({path->setting, path->user, path->schemas, true});
         result_.signature = std::hash<std::string>{}(path->signature);
+    }
+    if (path) {
         facts_.is_catalog_hidden = path->is_catalog_hidden;
         facts_.names_are_converted = !path->encoding.empty();
         facts_.has_unresolved_name =
@@ -501,23 +518,51 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     finish();
     result_.may_shadow_object = names_.may_shadow_object();
     result_.missing = names_.take_missing();
+    // The check that follows unknown code compares the signature, which includes the role.
+    result_.needs_role =
+        is_for_any_role && (names_.needs_role() || (effects_ & effect::unknown) != 0);
     return std::move(result_);
 }
 
-resolution resolve_text(catalog_store& store, revision min_revision, std::string_view namespace_key,
-                        const query_facts& text)
+namespace {
+
+resolution walk_text(catalog_store& store, revision min_revision, std::string_view namespace_key,
+                     bool is_for_any_role, const query_facts& text)
 {
     const bool is_ddl = !text.is_multi() && text.first().utility == utility_kind::evaluates;
-    auto found = code_walk{store, min_revision, is_ddl, true}.run(namespace_key, text);
+    auto found =
+        code_walk{store, min_revision, is_ddl, true}.run(namespace_key, is_for_any_role, text);
     const auto& facts = found.facts;
-    if (!facts.uses_any_relation || !found.missing.empty() ||
+    if (!facts.uses_any_relation || !found.missing.empty() || found.needs_role ||
         (facts.code_is_clean && !facts.code_reads_numbers && facts.temporary_tables.empty()))
         return found;
     // The code of all relations proves nothing here. Leave it out, so that the settings and tables
     // of unrelated code do not count as this query's.
-    auto narrow = code_walk{store, min_revision, is_ddl, false}.run(namespace_key, text);
+    auto narrow =
+        code_walk{store, min_revision, is_ddl, false}.run(namespace_key, is_for_any_role, text);
     narrow.may_shadow_object |= found.may_shadow_object;
     return narrow;
+}
+
+}  // namespace
+
+resolution resolve_text(catalog_store& store, revision min_revision, std::string_view namespace_key,
+                        const query_facts& text)
+{
+    return walk_text(store, min_revision, namespace_key, false, text);
+}
+
+resolution resolve_for_role(catalog_store& store, revision min_revision,
+                            std::string_view namespace_key, std::string_view key_without_role,
+                            const query_facts& text)
+{
+    if (store.use(path_key(store, namespace_key), min_revision).is_fresh)
+        return resolve_text(store, min_revision, namespace_key, text);
+    auto common = walk_text(store, min_revision, key_without_role, true, text);
+    if (!common.needs_role) return common;
+    auto own = resolve_text(store, min_revision, namespace_key, text);
+    own.may_shadow_object |= common.may_shadow_object;
+    return own;
 }
 
 }  // namespace pgtorii::routing

@@ -22,11 +22,18 @@ struct resolution {
     /// The effects are unknown until a postponed lookup, so the facts must not be cached. See
     /// catalog_store::postpone_read().
     bool is_provisional = false;
+    bool needs_role =
+        false;  ///< Only within resolve_for_role(): the attempt without it has failed.
 };
 
 /// Resolves the names of a query in a namespace, and returns the union of the effects of all code
 /// that the query can reach. Cache entries that were read since `min_revision` count as fresh.
 resolution resolve_text(catalog_store& store, revision min_revision, std::string_view namespace_key,
                         const query_facts& text);
+/// The same for a namespace with SET ROLE. Most queries mean the same for every role, or fail. For
+/// those, the search path of `key_without_role` is enough, so a new role needs no lookup.
+resolution resolve_for_role(catalog_store& store, revision min_revision,
+                            std::string_view namespace_key, std::string_view key_without_role,
+                            const query_facts& text);
 
 }  // namespace pgtorii::routing

@@ -106,6 +106,48 @@ def test_tables_dropped_on_commit_add_no_statement(cluster):
                           f"'BEGIN {'; '.join(TEMPORARY)}; RETURN ({JOIN}); END'", "SELECT report()")})
 
 
+def test_a_new_role_needs_no_lookup(cluster):
+    def run_case(stage, *requests):
+        stage.define(COUNTER_TABLE)
+        meter = Meter(stage)
+        client = stage.client(user="member")
+        costs = []
+        for role in ("seller", "seller", "visitor"):
+            with meter.counting() as cost:
+                meter.run(client, *(each.format(role) for each in requests))
+            costs.append(cost)
+        assert not any("current_schemas" in each for each in costs[2].statements), costs
+        assert costs[2].round_trips <= costs[1].round_trips, costs
+    play(cluster, run_case, UNCACHED, {
+        "SET": ("SET ROLE {}", READ),
+        "SET LOCAL": ("BEGIN", "SET LOCAL ROLE {}", READ, "COMMIT"),
+        "set_config": ("BEGIN", "SELECT set_config('search_path', 'public', true), set_config('role', '{}', true)",
+                       READ, WRITE, "COMMIT")}, causal_reads="global")
+
+
+def test_a_name_that_depends_on_the_role_is_resolved_for_it(cluster):
+    """For the visitor, the name means a view that takes a lock, which a standby would grant too."""
+    def run_case(stage, schemas: tuple[str, str], path: str, sql: str):
+        harmless, locking = schemas
+        stage.define(f"""CREATE SCHEMA IF NOT EXISTS {harmless}; CREATE SCHEMA IF NOT EXISTS {locking};
+            CREATE VIEW {harmless}.v AS SELECT current_setting('port') AS port;
+            CREATE VIEW {locking}.v AS SELECT current_setting('port') AS port FROM pg_advisory_xact_lock(1);
+            CREATE FUNCTION public.f() RETURNS text STABLE LANGUAGE plpgsql SET search_path = "$user", public
+                AS 'BEGIN RETURN (SELECT port FROM v); END';
+            CREATE SCHEMA IF NOT EXISTS closed; REVOKE ALL ON SCHEMA closed FROM PUBLIC;
+            GRANT USAGE ON SCHEMA closed TO seller, member""")
+        client = stage.client(user="member")
+        run(client, f"SET search_path = {path}")
+        for role, server in (("NONE", cluster.standbys[0]), ("seller", cluster.standbys[0]),
+                             ("visitor", cluster.primary)):
+            run(client, f"SET ROLE {role}")
+            expect(client, sql, str(server.port), role)
+    play(cluster, run_case, UNCACHED, {
+        "$user": (("public", "visitor"), "DEFAULT", "SELECT port FROM v"),
+        "$user in a function": (("public", "visitor"), "public", "SELECT f()"),
+        "USAGE": (("closed", "public"), "closed, public", "SELECT port FROM v")})
+
+
 def test_one_server_with_session_pooling_gets_no_catalog_query(cluster):
     def run_case(stage):
         stage.define(COUNTER_TABLE + OTHER_RELATIONS + DYNAMIC_FUNCTION + audit_trigger())
