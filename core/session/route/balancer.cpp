@@ -286,6 +286,22 @@ bool may_overflow_to(session_state& session, int node)
            cluster.has_replayed(node, session.work().request.needed_ticket);
 }
 
+int standby_for_setup(session_state& session)
+{
+    auto& cluster = session.cluster();
+    const auto& client = session.client;
+    const int own = session.work().request.read_node;
+    if (own != session.checkout.main_node()) return own;
+    if (!session.checkout.shares_connections() || redirect_of(client)) return -1;
+    const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
+        return !may_substitute(session, node) ||
+               cluster.links.account_of(*client.pool, node.id).is_contended();
+    });
+    const int other =
+        routing::choose_node_by_key(*cluster.view, nullptr, balance_key(client), excluded);
+    return other < 0 || excluded[static_cast<std::size_t>(other)] ? -1 : other;
+}
+
 bool needs_proof_to_overflow(session_state& session)
 {
     return has_fixed_node(*session.client.settings) && !session.causal.is_cluster_wide();

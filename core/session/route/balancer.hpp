@@ -47,4 +47,9 @@ void use_substitute(session_state& session, int node);
 /// as many requests as a pool has slots. Otherwise returns `standby`.
 int choose_if_congested(session_state& session, int standby);
 
+/// Returns the standby for a SET of the session's set-up, or -1. In transaction pooling, even a
+/// session that reads on the primary gets one. Sessions at different stages of their set-up would
+/// otherwise keep replacing each other's settings on the primary's connections.
+int standby_for_setup(session_state& session);
+
 }  // namespace pgtorii::core

@@ -473,8 +473,8 @@ void route_setup(session_state& session, const request_framing& framing, request
         rules.parameters().disable_load_balance_on_write != config::write_effect::always &&
         !session.checkout.is_exclusive && !session.record.tracker.is_pinned() &&
         !session.effects.may_have_unknown_state();
-    const int node = session.work().request.read_node;
-    if (!may_leave_primary || node == session.checkout.main_node() ||
+    const int node = may_leave_primary ? standby_for_setup(session) : -1;
+    if (node == session.checkout.main_node() ||
         !can_serve_reads(session.cluster(), session.checkout, node) ||
         rules.is_late(session.cluster().view->at(node)))
         return;

@@ -125,6 +125,15 @@ def test_mediawiki_costs_the_primary_little(cluster):
             assert len(ran) <= sum(map(len, sessions)), (pool_mode, ran)
 
 
+def test_sessions_that_read_on_the_primary_cost_it_no_more_than_they_send(cluster):
+    sessions = 2 * mediawiki_sessions()
+    with counting_gate(cluster, pool_mode="transaction", user_redirect_preference_list="",
+                       backend_weight0=1_000_000) as gate:
+        primary_statements(gate, sessions)
+        ran = primary_statements(gate, sessions)
+        assert any("WikiPage::pageData" in each for each in ran) and len(ran) <= sum(map(len, sessions)), ran
+
+
 def test_tryton_reads_on_standbys_at_repeatable_read(cluster):
     check(cluster, "tryton", load_balance_repeatable_read="on")
 
