@@ -139,6 +139,7 @@ struct path_entry {
     std::string encoding;            ///< The client encoding, if names must be converted.
     std::string signature;           ///< The encoding, user, role and search_path as one string.
     bool is_catalog_hidden = false;  ///< The role may not read the system catalogs.
+    bool is_catalog_public = true;   ///< Every role may.
 };
 
 /// Immutable. Texts are in UTF-8, or unconverted if the database's encoding has no conversion.

@@ -274,6 +274,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, path_entry& out)
         if (row.what == "path") out.setting = name;
         if (row.what == "signature") out.signature = row.text;
         if (row.what == "hidden") out.is_catalog_hidden = true;
+        if (row.what == "hidden" || row.what == "restricted") out.is_catalog_public = false;
         if (row.what == "encoding" && name != row.text) out.encoding = row.text;
     }
     for (auto& [position, name] : schemas) out.schemas.push_back(std::move(name));

@@ -48,7 +48,7 @@ unsigned effects_of_coercion(unsigned effects)
 bool suits_any_role(const path_entry& path)
 {
     const auto is_temporary = [](const std::string& each) { return is_temp_schema(each); };
-    return !path.is_catalog_hidden && std::ranges::none_of(path.setting, is_high) &&
+    return path.is_catalog_public && std::ranges::none_of(path.setting, is_high) &&
            std::ranges::none_of(name_scope::derived(path.setting, {}).schemas, is_temporary);
 }
 

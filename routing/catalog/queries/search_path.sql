@@ -11,6 +11,7 @@ FROM (
     ('signature', 0, '', pg_catalog.concat_ws(E'\x01', pg_catalog.current_setting('client_encoding'), session_user,
                                               pg_catalog.current_setting('role'), pg_catalog.current_setting('search_path')))
     UNION ALL
-    SELECT 'hidden', 0, '', '' FROM pg_catalog.unnest('{pg_catalog.pg_class, pg_catalog.pg_namespace, pg_catalog.pg_proc,
+    SELECT CASE WHEN pg_catalog.has_table_privilege(c, 'SELECT') THEN 'restricted' ELSE 'hidden' END, 0, '', ''
+    FROM pg_catalog.unnest('{pg_catalog.pg_class, pg_catalog.pg_namespace, pg_catalog.pg_proc,
         pg_catalog.pg_rewrite, pg_catalog.pg_trigger, pg_catalog.pg_inherits, pg_catalog.pg_policy}'::pg_catalog.regclass[]) AS c
-    WHERE NOT pg_catalog.has_table_privilege(c, 'SELECT')) AS r(what, place, name, value)
+    WHERE NOT pg_catalog.has_table_privilege('public', c, 'SELECT')) AS r(what, place, name, value)

@@ -165,6 +165,20 @@ def test_explain_route_hides_what_the_catalog_hides_from_the_user(cluster):
     }, memory_cache_enabled="on", worker_threads=1, **NO_CATALOG_CHECKS)
 
 
+def test_a_role_that_may_not_read_the_catalog_learns_nothing_through_its_session_user(cluster):
+    def run_case(stage):
+        stage.define("CREATE TABLE payroll (v int); CREATE VIEW front AS TABLE payroll;"
+                     "REVOKE SELECT ON pg_rewrite FROM PUBLIC; GRANT SELECT ON pg_rewrite TO member")
+        stage.callback(stage.define, "GRANT SELECT ON pg_rewrite TO PUBLIC; REVOKE SELECT ON pg_rewrite FROM member")
+        client = stage.client(user="member")
+        for role, may_know in (("NONE", True), ("visitor", False)):
+            run(client, f"SET ROLE {role}")
+            answer = client.query("EXPLAIN (ROUTE) TABLE front")
+            assert answer.rows and ("payroll" in str(answer.messages)) == may_know, (role, answer.rows[-6:])
+
+    play(cluster, run_case, SESSIONS, worker_threads=1, **NO_CATALOG_CHECKS)
+
+
 def test_a_tenant_created_directly_is_looked_up_although_its_names_are_known(cluster):
     def run_case(stage):
         run(stage.direct(), "SELECT pg_advisory_lock(1)")
