@@ -97,6 +97,17 @@ void add_transaction_traits(session_state& session, std::string_view sql, bool i
                                may_have_time_parameter(session.client, *work.request.find('B')));
 }
 
+/// Returns true if a server may have unrecorded settings from its time as the primary. That time
+/// ends as soon as a switchover begins.
+bool has_unknown_state_on_former_primary(const session_state& session)
+{
+    return session.effects.may_have_unknown_state() &&
+           std::ranges::any_of(session.checkout.connections, [&session](const auto& server) {
+               return !session.is_main(*server) && server->residue.has(residue::unknown_state) &&
+                      !server->residue.has_unknown_standby_state();
+           });
+}
+
 routing::session_traits traits_for(session_state& session, const routing::query_facts_ptr& facts,
                                    std::string_view sql, const routing::query_facts_ptr& prepared,
                                    bool is_extended)
@@ -106,7 +117,7 @@ routing::session_traits traits_for(session_state& session, const routing::query_
     auto traits = session.record.tracker.traits();
     traits.session_pinned =
         traits.session_pinned || !session.record.settings.is_certain() ||
-        session.checkout.is_exclusive ||
+        session.checkout.is_exclusive || has_unknown_state_on_former_primary(session) ||
         (has_unknown_primary_state(session.checkout, session.effects) &&
          (work.request.has_checked_state ||
           !may_check_primary(session.record, session.transaction, session.checkout)));
@@ -383,7 +394,9 @@ std::vector<std::string> explain_route(session_state& session)
 
 int fallback_standby(session_state& session)
 {
-    if (session.transaction.status() != 'I' || session.checkout.is_exclusive) return -1;
+    if (session.transaction.status() != 'I' || session.checkout.is_exclusive ||
+        has_unknown_state_on_former_primary(session))
+        return -1;
     for (const auto& node : session.cluster().view->nodes) {
         const bool may_serve = node.id != session.cluster().view->primary &&
                                can_serve_reads(session.cluster(), session.checkout, node.id) &&

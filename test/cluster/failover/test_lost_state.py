@@ -127,6 +127,27 @@ def test_a_switchover_lists_the_sessions_with_state_from_a_function():
                     play(each, ["INSERT INTO entry VALUES (1)"])
 
 
+def test_no_standby_answers_a_session_whose_state_delays_a_switchover():
+    for mode in MODES:
+        with (scenario(1, pool_mode=mode, failover_hold_timeout=1) as (_, gate), gate.wire() as client,
+              gate.wire() as other):
+            gate.cluster.run(FUNCTIONS)
+
+            def read_during_switchover(inside, outside) -> None:
+                # The transactions overlap, so one is open when the switchover begins to hold new ones.
+                while not outside.query("BEGIN; DELETE FROM entry WHERE false").error:
+                    play(inside, ["COMMIT"])
+                    inside, outside = outside, inside
+                play(inside, ["SELECT run('SET ROLE tenant')", "COMMIT"])
+                answer = inside.query("SELECT current_user")
+                inside.close()
+                outside.abort()
+                assert answer.error and answer.error["C"] == "57P03", (mode, answer.rows)
+
+            play(client, ["BEGIN", "DELETE FROM entry"])
+            harness.run_in_parallel(lambda: gate.ask("J", 1), lambda: read_during_switchover(client, other))
+
+
 def test_a_switchover_checks_the_sessions_that_may_have_state():
     """Without load balancing, session pooling analyzes no function."""
     with scenario(1, load_balance_mode="off", limits={"state_check": 600_000}) as (_, gate):
