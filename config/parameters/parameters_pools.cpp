@@ -107,6 +107,14 @@ constexpr parameter pools_rows[] = {
         "server connection. trust: the function is assumed to change no setting.")
         .at_reload()
         .ours(),
+    row<&settings::defer_state_check>(
+        "defer_state_check", "off",
+        "Limits a session that keeps running code with unknown effects on the primary to one "
+        "session state check a second. The check runs sooner if another client, a read or a "
+        "switchover needs its result. Until then, the session keeps its server connection, and "
+        "ends if that is lost.")
+        .at_reload()
+        .ours(),
     row<&settings::pin_sequence_numbers>(
         "pin_sequence_numbers", "off",
         "In transaction or statement pooling, pins a session that has obtained a sequence value, "

@@ -440,6 +440,7 @@ struct settings {
     string_list user_pool_mode_list;      ///< "name:mode"; comes before the next.
     string_list database_pool_mode_list;  ///< "name:mode"; comes before pool_mode.
     unknown_function_policy pin_unknown_functions{};
+    bool defer_state_check{};
     pid_source backend_pid_source{};
     bool pin_sequence_numbers{};
     bool allow_empty_custom_settings{};

@@ -20,8 +20,8 @@ struct time_limits {
     milliseconds idle_standby = from("PGTORII_TEST_IDLE_STANDBY_MS", 250);
     /// The pause after which a session that runs much DDL releases its connections.
     milliseconds ddl_pause = from("PGTORII_TEST_DDL_PAUSE_MS", 20);
-    /// In session pooling, the pause after which a session that has run unknown code is checked for
-    /// state.
+    /// The time between the state checks of a session with defer_state_check. Also the pause after
+    /// which a session is checked whose functions are not analyzed.
     milliseconds state_check = from("PGTORII_TEST_STATE_CHECK_MS", 1000);
     /// How long a session waits for memcached.
     milliseconds memcached = from("PGTORII_TEST_MEMCACHED_MS", 100);

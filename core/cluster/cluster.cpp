@@ -84,10 +84,14 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
         [this](const ha::cluster_view_ptr&) { publish_view(); });
     view_ = allowed_view();
     switchover_ = std::make_unique<switchover_sessions>(
-        control.get_executor(), *this, settings_, watchdog, [this](int node) {
+        control.get_executor(), *this, settings_, watchdog,
+        [this](int node) {
             on_each_context([node](cluster_context& context) {
                 context.evict_idle_sessions(node, node_wait::transactions);
             });
+        },
+        [this] {
+            on_each_context([](cluster_context& context) { context.deferred_checks.recall(); });
         });
     const ha::failover::sessions clients{
         .leave = [this](int node,
@@ -354,8 +358,11 @@ void cluster::renew_connections()
 void cluster::recall_idle()
 {
     for (auto* const each : contexts_) {
-        if (each->idle.count() == 0) continue;
-        each->loop.post([each] { each->idle.release_unkept(); });
+        if (each->idle.count() == 0 && each->deferred_checks.is_empty()) continue;
+        each->loop.post([each] {
+            each->idle.release_unkept();
+            each->deferred_checks.recall();
+        });
     }
 }
 
@@ -364,8 +371,10 @@ std::size_t cluster::recall_slots(slot_recall wanted, const std::function<void()
     std::size_t count = 0;
     for (std::size_t worker = 0; worker < contexts_.size(); ++worker) {
         auto* const each = contexts_[worker];
-        if (!(wanted.workers & slot_recall::bit_of(worker)) || each->idle.count(wanted.server) == 0)
-            continue;
+        if (!(wanted.workers & slot_recall::bit_of(worker))) continue;
+        if (wanted.server == primary_budget && !each->deferred_checks.is_empty())
+            each->loop.post([each] { each->deferred_checks.wake(); });
+        if (each->idle.count(wanted.server) == 0) continue;
         ++count;
         each->loop.post([each, done] {
             each->idle.release_for_waiters(done != nullptr);
@@ -384,6 +393,7 @@ void cluster::leave_database(const std::string& database)
         // Close the shared pool's connections second: until now this worker may have released
         // connections to it.
         pool_.leave_database(database, context.loop.now());
+        context.deferred_checks.recall();
     });
 }
 

@@ -23,13 +23,15 @@ constexpr std::size_t stored_session_count_max = 3;
 switchover_sessions::switchover_sessions(runtime::executor home, cluster_operations& cluster,
                                          const std::shared_ptr<const config::settings>& settings,
                                          ha::watchdog* watchdog,
-                                         std::function<void(int node)> evict_idle)
+                                         std::function<void(int node)> evict_idle,
+                                         std::function<void()> run_checks)
     : home_(std::move(home)),
       cluster_(cluster),
       settings_(settings),
       watchdog_(watchdog),
       self_(watchdog ? watchdog->node_id() : -1),
-      evict_idle_(std::move(evict_idle))
+      evict_idle_(std::move(evict_idle)),
+      run_checks_(std::move(run_checks))
 {
     if (watchdog_)
         watchdog_->queries().serve(std::bind_front(&switchover_sessions::answer_peer, this));
@@ -118,6 +120,7 @@ awaitable<bound_list> switchover_sessions::list(bound_query query,
 awaitable<switchover_sessions::session_list> switchover_sessions::list_local(bound_query query,
                                                                              std::size_t count_max)
 {
+    run_checks_();  // the next list then shows their state, before any client is held
     const auto all = co_await cluster_.list_sessions();
     if (!all) co_return std::nullopt;
     const bool is_held = query.node >= 0 && cluster_.view()->leaving == query.node;

@@ -14,10 +14,12 @@ namespace pgtorii::core {
 class switchover_sessions {
 public:
     /// `settings` is the cluster's own pointer, which a reload replaces. `watchdog` may be null.
-    /// `evict_idle` applies client_idle_limit_in_recovery to the sessions on a node.
+    /// `evict_idle` applies client_idle_limit_in_recovery to the sessions on a node. `run_checks`
+    /// makes the sessions run their deferred state checks.
     switchover_sessions(runtime::executor home, cluster_operations& cluster,
                         const std::shared_ptr<const config::settings>& settings,
-                        ha::watchdog* watchdog, std::function<void(int node)> evict_idle);
+                        ha::watchdog* watchdog, std::function<void(int node)> evict_idle,
+                        std::function<void()> run_checks);
 
     /// Waits for the sessions that are using the primary now, and returns those that remain. Gives
     /// up after `timeout` if one is blocking, and after `limit` in any case. Does not pause any
@@ -51,6 +53,7 @@ private:
     ha::watchdog* watchdog_;
     int self_;  // this watchdog node, or -1
     std::function<void(int)> evict_idle_;
+    std::function<void()> run_checks_;
 };
 
 }  // namespace pgtorii::core

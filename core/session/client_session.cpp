@@ -27,6 +27,8 @@ bool has_lasting_state(const session_state& session, const session_facts& facts)
 
     if (pins.state_description().empty() || session.channels.is_pin_brief()) return false;
     if (facts.activity == session_activity::leaving) return false;
+    if (session.has_deferred_check() && !session.deferral->has_found_state())
+        return pins.is_permanent();
     if (session.checkout.shares_connections())
         return facts.activity == session_activity::idle || pins.is_permanent();
     return pins.has_state() || (has_unmovable_state(session) && !pins.is_check_due());
@@ -240,7 +242,8 @@ void client_session::on_view_changed()
     const auto& checkout = session_.checkout;
     // A switchover waits for sessions that may have state.
     const bool must_check =
-        session_.pinning.is_check_due() && session_.cluster().view->leaving >= 0;
+        session_.has_deferred_check() ||
+        (session_.pinning.is_check_due() && session_.cluster().view->leaving >= 0);
     if (session_.client.is_watching_view() || must_check || checkout.has_dead_connection() ||
         has_connection_to_close(session_))
         wake(event_view);

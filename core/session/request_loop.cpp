@@ -58,12 +58,26 @@ bool is_finished(const session_state& session)
            !session.stream.drops_until_sync();
 }
 
+/// Releases shared connections unless the session is pinned. Returns false if a state check must
+/// come first.
+bool try_release(session_state& session)
+{
+    if (session.stream.admitted() == client_stream::admission::has_slot) return true;
+    pin_if_tracker_pinned(session);
+    if (is_state_check_due(session) && !session.has_deferred_check()) return false;
+    release_idle_connections(session);
+    return true;
+}
+
 // These functions wrap the waits between requests as tasks for begin_work().
 
 task<bool> check_state(session_state& session)
 {
+    const bool is_recalled = session.has_deferred_check() && session.deferral->is_recalled();
     co_await check_session_state(session);
     session.work().internal.forget_prefetched();
+    if (is_recalled && session.checkout.shares_connections() && try_release(session))
+        session.cluster().idle.release_unkept();
     co_return true;
 }
 
@@ -86,17 +100,6 @@ task<bool> wait_for_message(session_state& session)
     co_await wait_for_rest(session,
                            may_await_sync(session) ? fixed_limits.late_sync : partial_request_wait);
     co_return true;
-}
-
-/// Releases shared connections unless the session is pinned. Returns false if a state check must
-/// come first.
-bool try_release(session_state& session)
-{
-    if (session.stream.admitted() == client_stream::admission::has_slot) return true;
-    pin_if_tracker_pinned(session);
-    if (is_state_check_due(session)) return false;
-    release_idle_connections(session);
-    return true;
 }
 
 /// Does the work that is due while the client has no complete request. Returns a task to await, or
@@ -216,6 +219,9 @@ task<bool> begin_work(session_state& session, bool& is_over)
     if (session.effects.may_have_unknown_state() && session.work().internal.has_prefetched() &&
         !client.is_over() && !session.effects.ddl_series.is_under_way() &&
         is_state_check_due(session)) [[unlikely]]
+        return check_state(session);
+    if (session.has_deferred_check() && !client.is_over() && must_run_deferred_check(session))
+        [[unlikely]]
         return check_state(session);
     if (is_finished(session)) [[unlikely]] {
         client.is_ending = true;

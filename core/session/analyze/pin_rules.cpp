@@ -439,12 +439,13 @@ bool has_unknown_state(const checkout& checkout, const pending_effects& effects)
            });
 }
 
-bool may_check_primary(const session_record& record, const transaction& transaction,
-                       const checkout& checkout)
+bool may_check_primary(const session_state& session)
 {
-    return (!checkout.shares_connections() || transaction.status() == 'T') &&
+    const auto& transaction = session.transaction;
+    return (!session.checkout.shares_connections() || transaction.status() == 'T' ||
+            session.has_deferred_check()) &&
            transaction.status() != 'E' && !transaction.is_in_request() &&
-           !record.settings.has_uncommitted();
+           !session.record.settings.has_uncommitted();
 }
 
 std::vector<std::string> foreign_statements(const session_record& record, const checkout& checkout,

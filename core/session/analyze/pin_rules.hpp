@@ -50,9 +50,9 @@ void publish_ddl(session_state& session, bool has_ended, char status);
 /// Returns true if one of the session's servers may have unrecorded settings.
 bool has_unknown_state(const checkout& checkout, const pending_effects& effects);
 /// Returns true if a request may start a state check on the primary. With shared connections that
-/// is only inside a transaction: between transactions the check runs as soon as the client pauses.
-bool may_check_primary(const session_record& record, const transaction& transaction,
-                       const checkout& checkout);
+/// is only inside a transaction or after a deferral: otherwise the check runs as soon as the client
+/// pauses.
+bool may_check_primary(const session_state& session);
 /// Returns the names of other sessions' statements on `server` that this text may name or list.
 std::vector<std::string> foreign_statements(const session_record& record, const checkout& checkout,
                                             const session_work& work,

@@ -22,6 +22,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -405,86 +406,11 @@ task<> check_suspected_state(session_state& session)
     confirm_recorded_state(session);
 }
 
-/// In session pooling, known state is looked for again only if the answer has been prefetched.
-bool is_check_worthwhile(const session_state& session)
-{
-    if (session.checkout.shares_connections()) return true;
-    return !session.checkout.is_exclusive && !session.record.tracker.is_pinned_for_certain() &&
-           (!session.pinning.has_state() || session.work().internal.has_prefetched());
-}
-
-}  // namespace
-
-bool is_state_check_due(const session_state& session)
-{
-    auto& checkout = session.checkout;
-    return session.pinning.is_check_due() && is_check_worthwhile(session) &&
-           !checkout.connections.empty() && !session.transaction.is_open() &&
-           !session.stream.drops_until_sync() &&
-           !has_long_statement(session.pinning, session.record) &&
-           std::ranges::all_of(checkout.connections, [](const auto& server) {
-               return server->ledger.is_idle() && server->status == 'I' &&
-                      server->cancels_under_way == 0;
-           });
-}
-
-state_prefetch due_state_queries(session_state& session, const server_connection& server)
-{
-    auto& record = session.record;
-    const auto& pinning = session.pinning;
-    const bool is_wanted =
-        session.checkout.shares_connections()
-            ? pinning.is_check_due() && !session.effects.ddl_series.is_under_way() &&
-                  (pinning.state_kinds() & pinning::anything) != 0
-            : server.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
-    const bool is_due = is_wanted && !is_pinned_by_temp_tables(session.pinning, session.effects) &&
-                        record.settings.is_certain() &&
-                        server.settings_version == record.settings.version() &&
-                        !has_long_statement(session.pinning, record);
-    const auto custom = is_due ? session.client.catalog().settings.find(clock::now()) : nullptr;
-    if (!custom) return {};
-    using enum listed_settings::source;
-    state_prefetch due{.full_query = full_state_query(record, *custom),
-                       .source = server.listed_settings.source_for(server.settings),
-                       .reads_names = !custom->names_sql.empty()};
-    due.queries = {due.source == view ? due.full_query : full_state_query(record, *custom, false)};
-    if (due.reads_names) due.queries.push_back(custom->names_sql);
-    if (due.source == both) due.queries.emplace_back(changed_settings);
-    if (due.source != view) due.queries.emplace_back("SHOW ALL");
-    return due;
-}
-
-void save_state_rows(session_work& work, server_connection& server, state_prefetch sent,
-                     std::span<const std::string> rows)
-{
-    using enum listed_settings::source;
-    if (sent.queries.empty() || rows.size() < sent.queries.size()) return;
-    std::vector<std::string> results;  // one value for each query before SHOW ALL
-    for (const auto& each : rows.first(sent.queries.size() - (sent.source == view ? 0 : 1))) {
-        std::array<std::string_view, 1> value;
-        if (!routing::read_row(std::as_bytes(std::span{each}), value)) return;
-        results.emplace_back(value[0]);
-    }
-    if (sent.reads_names) work.internal.prefetch(sent.queries[1], results[1]);
-    const auto values = rows.subspan(results.size());
-    if (sent.source == both) {
-        server.listed_settings.remember(server.settings, values, results.back());
-        insert_settings(results.front(), results.back());
-    } else if (sent.source == show_all) {
-        const auto list = server.listed_settings.confirm(server.settings, values);
-        if (!list) return;  // the state check will run the full query
-        insert_settings(results.front(), *list);
-    }
-    work.internal.prefetch(std::move(sent.full_query), std::move(results.front()));
-}
-
-task<> check_session_state(session_state& session)
+/// In transaction pooling, finds out whether the session can release its connections.
+task<> check_shared_connections(session_state& session)
 {
     auto& checkout = session.checkout;
     auto& record = session.record;
-    session.pinning.clear_check_request();
-    if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
-    if (!checkout.shares_connections()) co_return co_await check_suspected_state(session);
     const bool checks_all = (session.pinning.state_kinds() & pinning::anything) != 0;
     // While temporary tables keep the session pinned, the full check is not worth its cost.
     if (auto* const primary = checkout.main_connection();
@@ -532,6 +458,149 @@ task<> check_session_state(session_state& session)
     record.tracker.unpin();
 }
 
+/// In session pooling, known state is looked for again only if the answer has been prefetched, or
+/// would have been without a deferral.
+bool is_check_worthwhile(const session_state& session)
+{
+    if (session.checkout.shares_connections()) return true;
+    return !session.checkout.is_exclusive && !session.record.tracker.is_pinned_for_certain() &&
+           (!session.pinning.has_state() || session.work().internal.has_prefetched() ||
+            session.has_deferred_check());
+}
+
+bool is_check_needed(const session_state& session)
+{
+    return session.pinning.is_check_due() && is_check_worthwhile(session) &&
+           !session.checkout.connections.empty() &&
+           !has_long_statement(session.pinning, session.record);
+}
+
+/// Returns true if the session's second is not over, and neither another client nor a change in the
+/// cluster waits for the check's result.
+bool may_check_wait(const session_state& session)
+{
+    const auto& checkout = session.checkout;
+    const auto& view = *session.cluster().view;
+    const auto* const server = checkout.main_connection();
+    if (!session.deferral || !session.deferral->has_time() ||
+        !session.client.settings->defer_state_check || !server)
+        return false;
+    // A client that waits for a standby's pool slot would not wake the session.
+    if (checkout.shares_connections() &&
+        (checkout.connections.size() > 1 || !checkout.has_primary_slot() ||
+         checkout.has_waiting_clients()))
+        return false;
+    return server->node() == view.primary && view.leaving < 0 && !session.cluster().paused &&
+           view.is_current(server->node(), server->node_generation) &&
+           !checkout.rejects_connections(server->node());
+}
+
+/// Returns true if the check that is due after a transaction on `server` may be deferred. Only user
+/// code is likely to need the next one soon. Known state keeps reads on the primary until a check
+/// finds that it is gone, and a listener's pin has a timer of its own.
+bool may_defer_check(const session_state& session, const server_connection& server)
+{
+    return may_check_wait(session) && session.pinning.is_check_due() &&
+           !routing::is_unlikely(server.residue.uncertainty()) &&
+           !session.record.tracker.has_known_state() && !session.channels.is_listening();
+}
+
+}  // namespace
+
+bool is_state_check_due(const session_state& session)
+{
+    return is_check_needed(session) && !session.transaction.is_open() &&
+           !session.stream.drops_until_sync() &&
+           std::ranges::all_of(session.checkout.connections, [](const auto& server) {
+               return server->ledger.is_idle() && server->status == 'I' &&
+                      server->cancels_under_way == 0;
+           });
+}
+
+bool must_run_deferred_check(session_state& session)
+{
+    if (!is_check_needed(session)) {
+        session.deferral->end();
+        return false;
+    }
+    return !may_check_wait(session) && is_state_check_due(session);
+}
+
+state_prefetch due_state_queries(session_state& session, const server_connection& server)
+{
+    auto& record = session.record;
+    const auto& pinning = session.pinning;
+    const bool is_wanted =
+        session.checkout.shares_connections()
+            ? pinning.is_check_due() && !session.effects.ddl_series.is_under_way() &&
+                  (pinning.state_kinds() & pinning::anything) != 0
+            : server.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
+    const bool is_due = is_wanted && !is_pinned_by_temp_tables(session.pinning, session.effects) &&
+                        record.settings.is_certain() &&
+                        server.settings_version == record.settings.version() &&
+                        !has_long_statement(session.pinning, record);
+    if (is_due && may_defer_check(session, server)) {
+        session.deferral->defer();
+        return {.is_deferred = true};
+    }
+    const auto custom = is_due ? session.client.catalog().settings.find(clock::now()) : nullptr;
+    if (!custom) return {};
+    using enum listed_settings::source;
+    state_prefetch due{.full_query = full_state_query(record, *custom),
+                       .source = server.listed_settings.source_for(server.settings),
+                       .reads_names = !custom->names_sql.empty()};
+    due.queries = {due.source == view ? due.full_query : full_state_query(record, *custom, false)};
+    if (due.reads_names) due.queries.push_back(custom->names_sql);
+    if (due.source == both) due.queries.emplace_back(changed_settings);
+    if (due.source != view) due.queries.emplace_back("SHOW ALL");
+    return due;
+}
+
+void save_state_rows(session_work& work, server_connection& server, state_prefetch sent,
+                     std::span<const std::string> rows)
+{
+    using enum listed_settings::source;
+    if (sent.queries.empty() || rows.size() < sent.queries.size()) return;
+    std::vector<std::string> results;  // one value for each query before SHOW ALL
+    for (const auto& each : rows.first(sent.queries.size() - (sent.source == view ? 0 : 1))) {
+        std::array<std::string_view, 1> value;
+        if (!routing::read_row(std::as_bytes(std::span{each}), value)) return;
+        results.emplace_back(value[0]);
+    }
+    if (sent.reads_names) work.internal.prefetch(sent.queries[1], results[1]);
+    const auto values = rows.subspan(results.size());
+    if (sent.source == both) {
+        server.listed_settings.remember(server.settings, values, results.back());
+        insert_settings(results.front(), results.back());
+    } else if (sent.source == show_all) {
+        const auto list = server.listed_settings.confirm(server.settings, values);
+        if (!list) return;  // the state check will run the full query
+        insert_settings(results.front(), *list);
+    }
+    work.internal.prefetch(std::move(sent.full_query), std::move(results.front()));
+}
+
+task<> check_session_state(session_state& session)
+{
+    auto& settings = session.record.settings;
+    if (!session.deferral && session.client.settings->defer_state_check &&
+        has_unknown_primary_state(session.checkout, session.effects))
+        session.deferral = std::make_unique<check_deferral>(session.cluster().deferred_checks,
+                                                            session.client.events);
+    session.pinning.clear_check_request();
+    if (settings.is_certain() && !settings.has_uncommitted()) {
+        if (session.checkout.shares_connections())
+            co_await check_shared_connections(session);
+        else
+            co_await check_suspected_state(session);
+    }
+    if (!session.deferral) co_return;
+    // The OID of a role cannot be looked up while unknown code may have set another one.
+    if (session.has_deferred_check() && settings.has_role_by_name())
+        session.effects.note_unconfirmed_names();
+    session.deferral->note_check(session.worker().loop, has_unmovable_state(session));
+}
+
 task<> check_standby_state(session_state& session)
 {
     auto& checkout = session.checkout;
@@ -548,8 +617,14 @@ task<> check_state_for_request(session_state& session, const request_route& rout
     session.work().request.has_checked_state = true;
     co_await check_standby_state(session);
     if (session.client.is_over()) co_return;
-    if (wants_primary_checked(session, route))
-        co_await check_primary(session, *checkout.main_connection());
+    if (wants_primary_checked(session, route)) {
+        if (session.has_deferred_check() && is_state_check_due(session)) {
+            co_await check_session_state(session);
+        } else {
+            if (session.has_deferred_check()) session.deferral->abandon();
+            co_await check_primary(session, *checkout.main_connection());
+        }
+    }
     show_read_pin(session);
     confirm_recorded_state(session);
 }

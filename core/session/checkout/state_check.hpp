@@ -13,9 +13,15 @@ namespace pgtorii::core {
 // connections are released, before another server serves the session, and before the session uses
 // the query cache. If it finds nothing, the session is unpinned, and can outlive its connection to
 // the primary.
+//
+// With defer_state_check, the check of the primary may wait for up to a second: see check_deferral.
+// Meanwhile the session is treated as one that has state there.
 
-/// Returns true if a state check should run now that the client pauses.
+/// Returns true if a state check should run now that the client pauses, unless it is deferred.
 bool is_state_check_due(const session_state& session);
+/// Returns true if a deferred check can wait no longer, and can run now. Ends the deferral if the
+/// check is no longer needed. Requires has_deferred_check().
+bool must_run_deferred_check(session_state& session);
 /// Queries that answer a session state check ahead of time, in the round trip of the check for
 /// catalog changes.
 struct state_prefetch {
@@ -23,8 +29,10 @@ struct state_prefetch {
     std::string full_query{};  ///< The query that `queries` replace.
     listed_settings::source source = listed_settings::source::view;
     bool reads_names = false;  ///< One query lists the custom settings.
+    bool is_deferred = false;  ///< There are no queries, because the check will run later.
 };
 /// Returns no queries unless a session state check will run on `server` after the current request.
+/// Defers that check if it can.
 state_prefetch due_state_queries(session_state& session, const server_connection& server);
 /// Saves the rows of the prefetched queries for the session state check.
 void save_state_rows(session_work& work, server_connection& server, state_prefetch sent,

@@ -58,8 +58,9 @@ task<std::optional<routing::effect_check>> check_effects(session_state& session,
     std::array<std::string_view, 1> value;
     if (!result || rows.size() < 2 || !routing::read_row(std::as_bytes(std::span{rows[1]}), value))
         co_return std::nullopt;
-    session.work().internal.prefetch(std::string{routing::queries::effect_check},
-                                     std::string{value[0]});
+    if (!state.is_deferred)
+        session.work().internal.prefetch(std::string{routing::queries::effect_check},
+                                         std::string{value[0]});
     save_state_rows(session.work(), server, std::move(state), std::span{rows}.subspan(2));
     co_return server.catalog_counters.take(value[0], session.now());
 }

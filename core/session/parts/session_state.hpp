@@ -14,6 +14,7 @@
 #include "core/session/request/client_stream.hpp"
 #include "core/session/request/held_replies.hpp"
 #include "core/session/request/session_work.hpp"
+#include "core/session/worker/deferred_checks.hpp"
 #include "core/session/worker/worker_context.hpp"
 #include "protocol/byte_reader.hpp"
 
@@ -51,6 +52,8 @@ public:
     transaction_writes writes{*this};
     core::cached_reads cached_reads{*this};
     shared_channels channels{*this};
+    /// Null until the session's first state check for unknown code with defer_state_check.
+    std::unique_ptr<check_deferral> deferral;
 
     worker_context& worker() const { return client.worker; }
     /// Requires that the login has read the startup message.
@@ -86,6 +89,8 @@ public:
     {
         return work().postponed.lasts(worker().loop, client.events, event_deferred, length);
     }
+
+    bool has_deferred_check() const { return deferral && deferral->is_pending(); }
 
     /// Returns null unless a statement has used a process ID since the session was last idle.
     session_ids* used_ids() const { return ids_.get(); }

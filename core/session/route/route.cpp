@@ -115,12 +115,11 @@ routing::session_traits traits_for(session_state& session, const routing::query_
     auto& work = session.work();
     auto& worker = session.worker();
     auto traits = session.record.tracker.traits();
-    traits.session_pinned =
-        traits.session_pinned || !session.record.settings.is_certain() ||
-        session.checkout.is_exclusive || has_unknown_state_on_former_primary(session) ||
-        (has_unknown_primary_state(session.checkout, session.effects) &&
-         (work.request.has_checked_state ||
-          !may_check_primary(session.record, session.transaction, session.checkout)));
+    traits.session_pinned = traits.session_pinned || !session.record.settings.is_certain() ||
+                            session.checkout.is_exclusive ||
+                            has_unknown_state_on_former_primary(session) ||
+                            (has_unknown_primary_state(session.checkout, session.effects) &&
+                             (work.request.has_checked_state || !may_check_primary(session)));
     const auto& settings = *session.client.settings;
     traits.password_unknown = session.checkout.is_exclusive;
     traits.in_pipeline = is_extended && work.request.is_pipeline &&
@@ -148,6 +147,13 @@ routing::session_traits traits_for(session_state& session, const routing::query_
         add_standby_traits(session, facts, sql, traits);
     }
     return traits;
+}
+
+/// Returns true for a single SELECT that only reads, and whose text calls no user code.
+bool is_visible_read(const routing::query_facts& facts)
+{
+    return !facts.is_multi() && !facts.runs_hidden_code &&
+           facts.first().kind == statement_kind::select && facts.first().is_read;
 }
 
 /// Any role may set these, their values name no object that must exist, and recovery does not
@@ -258,6 +264,12 @@ routing::decision decide_route(session_state& session, const routing::query_fact
         routing::decide(*facts, traits, *session.cluster().view, *session.client.rules());
     if (decided.reason == reason::not_replayed)
         session.work().request.may_wait_for_replay = waits_for_replay(session);
+    // A check inside the transaction would not end a pin for DO, but those of the next ones can
+    // precede their BEGIN.
+    if (decided.reason == reason::session_pinned && session.has_deferred_check() &&
+        traits.in_transaction && !traits.transaction_written && is_visible_read(*facts) &&
+        session.cluster().view->nodes.size() > 1)
+        session.deferral->abandon();
     if (!traits.catalog && !session.work().request.question) {
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
@@ -288,8 +300,7 @@ request_route resolve(session_state& session, routing::decision decision)
 bool wants_primary_checked(session_state& session, const request_route& route)
 {
     if (!has_unknown_primary_state(session.checkout, session.effects) ||
-        !may_check_primary(session.record, session.transaction, session.checkout) ||
-        session.record.tracker.is_pinned_for_certain()) {
+        !may_check_primary(session) || session.record.tracker.is_pinned_for_certain()) {
         return false;
     }
     // A rollback could restore state that the check has found to be gone.
@@ -304,8 +315,7 @@ bool wants_primary_checked(session_state& session, const request_route& route)
         return false;
     if (route.choice.target == target::balanced) return route.node != session.checkout.main_node();
     const auto& facts = session.work().request.facts;
-    const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
-                         facts->first().kind == statement_kind::select && facts->first().is_read;
+    const bool is_read = facts && is_visible_read(*facts);
     const bool has_others = session.cluster().view->nodes.size() > 1;
     if (session.cluster().cache) return is_read && !session.writes.may_exist();
     return is_read && session.transaction.status() == 'I' && has_others &&

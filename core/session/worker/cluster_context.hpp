@@ -7,6 +7,7 @@
 #include "core/links/role_monitor.hpp"
 #include "core/links/server_connection.hpp"
 #include "core/login/user_directory.hpp"
+#include "core/session/worker/deferred_checks.hpp"
 #include "core/session/worker/worker_context.hpp"
 #include "core/settings/accepted_roles.hpp"
 #include "core/settings/audited_settings.hpp"
@@ -92,6 +93,7 @@ public:
     audited_settings expected_settings_cache;
     accepted_roles roles;
     failure_rates failures;
+    core::deferred_checks deferred_checks;
 
     clock::time_point next_run_warning_at{};  ///< Limits the rate of query_primary_run()'s warning.
 
