@@ -485,6 +485,11 @@ bool may_check_wait(const session_state& session)
     if (!session.deferral || !session.deferral->has_time() ||
         !session.client.settings->defer_state_check || !server)
         return false;
+    // EXECUTE is judged by the recorded text, which the code may have replaced.
+    bool has_sql_statement = false;
+    session.record.prepared.for_each_named(
+        [&has_sql_statement](const prepared_ptr& each) { has_sql_statement |= each->is_sql; });
+    if (has_sql_statement) return false;
     // A client that waits for a standby's pool slot would not wake the session.
     if (checkout.shares_connections() &&
         (checkout.connections.size() > 1 || !checkout.has_primary_slot() ||

@@ -139,6 +139,19 @@ def test_no_state_reaches_another_client(cluster):
                     assert second.answer().one == "f", (statement, waits)
 
 
+def test_a_write_by_a_statement_that_hidden_code_has_replaced_invalidates_the_cache(cluster):
+    count = "SELECT count(*) FROM entry"
+    for mode in MODES:
+        with (Gate(cluster, pool_mode=mode, weights=(1, 0), memory_cache_enabled="on", **ON) as gate,
+              gate.wire() as writer, gate.wire() as reader):
+            defer(cluster, writer)
+            play(writer, "PREPARE p AS INSERT INTO fixed SELECT WHERE false", "EXECUTE p", CALL,
+                 f"SELECT run('DEALLOCATE p; PREPARE p AS {WRITE}')")
+            before = [int(reader.query(count).one) for _ in range(3)][-1]
+            play(writer, "EXECUTE p")
+            assert int(reader.query(count).one) == before + 1, mode
+
+
 def test_a_listener_keeps_its_channel_and_its_successor_has_none(cluster):
     with (Gate(cluster, weights=(1, 0), **ONE_CONNECTION, **ON) as gate, gate.wire() as first, gate.wire() as second):
         defer(cluster, first)
