@@ -6,6 +6,7 @@
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/route/balancer.hpp"
 #include "core/session/route/standby_transactions.hpp"
+#include "core/settings/setting_kinds.hpp"
 #include "protocol/byte_reader.hpp"
 #include "routing/catalog/code_summary.hpp"
 #include "routing/sql/builtin_names.hpp"
@@ -228,7 +229,12 @@ bool is_setup_request(session_state& session, const request_framing& framing)
         !std::ranges::all_of(batch->statements, is_setup_statement))
         return false;
     const auto sql = whole_query_text(input);
-    return sql && settings.can_record(*sql);
+    // The server reads the whole Query under the earlier encoding and escape rules, and a replay
+    // would not.
+    return sql && settings.can_record(*sql) &&
+           ((is_ascii_sql(*sql) && !sql->contains('\\')) ||
+            std::ranges::none_of(batch->statements, affects_parsing,
+                                 &routing::statement_facts::name));
 }
 
 }  // namespace
