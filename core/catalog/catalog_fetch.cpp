@@ -120,14 +120,11 @@ bool add_path_query(internal_connection& connection, const routing::catalog_name
     return !changes_user;
 }
 
-/// Returns the namespace whose search path `wanted` asks for.
-const routing::catalog_namespace& namespace_of_path(const routing::catalog_namespace& space,
-                                                    const fetched_rows& wanted)
+/// Returns true if `wanted` asks for the search path of `space` without its role.
+bool wants_path_without_role(const routing::catalog_namespace& space, const fetched_rows& wanted)
 {
     const auto& path = wanted.lower_bound({entry_kind::search_path})->first;
-    return routing::namespace_key_of(path) == space.key || !space.without_role
-               ? space
-               : *space.without_role;
+    return space.without_role && routing::namespace_key_of(path) != space.key;
 }
 
 void append_element(std::string& array, const routing::entry_key& key)
@@ -187,7 +184,9 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
     // A search path needs a new transaction: it comes from the server's caches, which an open
     // transaction may not have updated.
     if (link.status == 'I' || has_path) begin_lookup_transaction(connection, link.status != 'I');
-    if (has_path && !add_path_query(connection, namespace_of_path(space, into)) && !arrays.empty())
+    const auto& owner =
+        has_path && wants_path_without_role(space, into) ? *space.without_role : space;
+    if (has_path && !add_path_query(connection, owner) && !arrays.empty())
         begin_lookup_transaction(connection);
     for (const auto& [kind, elements] : arrays) {
         if (kind == entry_kind::environment || kind == entry_kind::any_relation)
