@@ -18,17 +18,18 @@ struct plain_run {
     bool ends_in_name = false;  ///< It has an odd number of double quotes.
 };
 
-/// Tests one byte, or a vector of bytes, for what may begin a constant, a comment or a list, or end
-/// a statement. `InList` adds what may end an item. `before` has the preceding bytes.
-template <bool InList, class Bytes>
-constexpr auto ends_plain_run(Bytes now, Bytes before)
+using byte_block = unsigned char __attribute__((vector_size(16)));
+
+/// Tests each byte for what may begin a constant, a comment or a list, or end a statement. `InList`
+/// adds what may end an item. `before` has the preceding bytes.
+template <bool InList>
+auto ends_plain_run(byte_block now, byte_block before)
 {
-    const auto is_among = [](Bytes bytes, unsigned char first, unsigned char count) {
-        return static_cast<Bytes>(bytes - first) < count;
+    const auto is_among = [](byte_block bytes, unsigned char first, unsigned char count) {
+        return bytes - first < count;
     };
-    const auto follows_word = is_among(static_cast<Bytes>(before | 0x20), 'a', 26) |
-                              is_among(before, '0', 10) | (before == '_') | (before == '$') |
-                              (before >= 0x80);
+    const auto follows_word = is_among(before | 0x20, 'a', 26) | is_among(before, '0', 10) |
+                              (before == '_') | (before == '$') | (before >= 0x80);
     const auto found = (is_among(now, '0', 10) & (follows_word == 0)) | (now == '\'') |
                        (now == '$') | (now == '-') | (now == '/') | (now == ';') | (now == '(') |
                        (now == '[');
@@ -42,10 +43,9 @@ constexpr auto ends_plain_run(Bytes now, Bytes before)
 template <bool InList>
 plain_run skip_plain_run(std::string_view sql, std::size_t at)
 {
-    using block = unsigned char __attribute__((vector_size(16)));
     using halves = std::array<std::uint64_t, 2>;
     const auto load = [&sql](std::size_t from) {
-        block bytes;
+        byte_block bytes;
         std::memcpy(&bytes, sql.data() + from, sizeof bytes);
         return bytes;
     };
@@ -58,9 +58,10 @@ plain_run skip_plain_run(std::string_view sql, std::size_t at)
         return plain_run{end, ((quotes & ones) * ones >> 56U & 1U) != 0};
     };
     while (at < sql.size()) {
-        if (at == 0 || sql.size() - at < sizeof(block)) {
+        if (at == 0 || sql.size() - at < sizeof(byte_block)) {
             const auto before = static_cast<unsigned char>(at == 0 ? ' ' : sql[at - 1]);
-            if (ends_plain_run<InList>(static_cast<unsigned char>(sql[at]), before)) break;
+            const auto now = static_cast<unsigned char>(sql[at]);
+            if (ends_plain_run<InList>(byte_block{now}, byte_block{before})[0] != 0) break;
             quotes ^= sql[at++] == '"' ? 1U : 0U;
             continue;
         }
