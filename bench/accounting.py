@@ -73,16 +73,18 @@ class Usage:
     cpu_seconds: float = 0.0
     wake_ups: int = 0
     server_cpu_seconds: float = 0.0  # of the servers, also without a proxy
+    primary_cpu_seconds: float = 0.0  # of the first of them
 
     @classmethod
     def of(cls, root: int | None, postmasters: Iterable[int] = ()) -> "Usage":
         """Up to now."""
-        at_servers = sum(map(cpu_seconds, postmasters))
-        return cls(cpu_seconds(root), wake_ups(root), at_servers) if root else cls(server_cpu_seconds=at_servers)
+        servers = [cpu_seconds(pid) for pid in postmasters] or [0.0]
+        return cls(cpu_seconds(root) if root else 0.0, wake_ups(root) if root else 0, sum(servers), servers[0])
 
     def __sub__(self, earlier: "Usage") -> "Usage":
         return Usage(self.cpu_seconds - earlier.cpu_seconds, self.wake_ups - earlier.wake_ups,
-                     self.server_cpu_seconds - earlier.server_cpu_seconds)
+                     self.server_cpu_seconds - earlier.server_cpu_seconds,
+                     self.primary_cpu_seconds - earlier.primary_cpu_seconds)
 
 
 def memory_bytes(root: int) -> int:

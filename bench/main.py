@@ -180,7 +180,8 @@ class Bench:
 
     def record(self, workload: workloads.Workload, proxy: targets.Proxy, number: int, sample: Sample) -> None:
         """Adds a timed run to the results."""
-        measures = {"rate": sample.rate, "server_cpu_us": sample.used.server_cpu_seconds * 1e6 / sample.work}
+        measures = {"rate": sample.rate, "server_cpu_us": sample.used.server_cpu_seconds * 1e6 / sample.work,
+                    "primary_cpu_us": sample.used.primary_cpu_seconds * 1e6 / sample.work}
         measures |= {f"{name}_ms": value for name, value in sample.milliseconds.items()}
         measures |= {name: count / sample.work for name, count in sample.counts.items()}
         if proxy.pid:

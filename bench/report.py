@@ -157,6 +157,7 @@ WORK_COLUMNS = (
     Column("max ms", "max_ms"), Column("worst client ms", "worst_client_ms"),
     Column("CPU µs/{unit}", "cpu_us"), Column("CPU", "cpu_us", True),
     Column("server µs/{unit}", "server_cpu_us"), Column("server CPU", "server_cpu_us", True),
+    Column("primary CPU", "primary_cpu_us", True),
     *COUNT_COLUMNS,
     Column("instructions/{unit}", "instructions"), Column("instr.", "instructions", True),
     Column("wake-ups/{unit}", "wake_ups"),
