@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/base/clock.hpp"
+#include "ha/causal/wait_budget.hpp"
 
 #include <array>
 #include <atomic>
@@ -103,6 +104,8 @@ public:
     /// Also brings the next samples forward, and has the workers told of the next progress. The
     /// caller must look at the board once more before it waits.
     void add_waiter();
+    /// Returns true if a read may wait although it could go to the primary. See wait_budget.
+    bool admit_optional_wait(clock::time_point now) { return budget_.admit(now); }
 
     // For the sampler, on the control thread.
 
@@ -121,6 +124,7 @@ public:
     bool has_waiters() const { return has_waiters_.load(); }
     /// Lets the next waiter wake the sampler.
     void note_poll() { is_hurried_.store(false); }
+    void note_extra_sample(clock::time_point now) { budget_.note_extra_sample(now); }
     /// Lets the next request() or want() wake the sampler. Returns false if one has come meanwhile,
     /// so that the sampler must not sleep.
     bool fall_asleep(std::uint64_t requested_before);
@@ -157,6 +161,7 @@ private:
     std::atomic<bool> has_waiters_{false};
     std::atomic<bool> is_hurried_{false};
     std::atomic<bool> is_asleep_{true};
+    wait_budget budget_;
     primary_cell primary_;
     std::array<node_cell, node_count_max> nodes_;
     std::array<number, bucket_count> buckets_{};

@@ -129,10 +129,11 @@ std::optional<position_question> causal_sampler::begin(int node, clock::time_poi
 {
     if (due(node) > now) return std::nullopt;
     auto& at = nodes_[static_cast<std::size_t>(node)];
-    at.next = now + poll_;
+    const bool is_early = now < std::exchange(at.next, now + poll_);
     board_.note_poll();
     read_requests(now);
     if (!has_question(at)) return std::nullopt;
+    if (is_early && at.is_primary) board_.note_extra_sample(now);
     at.needs_renewal = false;
     at.hurried_next = now + at.hurried_interval;
     at.hurried_interval = std::min(2 * at.hurried_interval, poll_);

@@ -275,7 +275,11 @@ bool waits_for_replay(session_state& session)
         return *lag < settings.causal_reads_timeout;
     // A standby that keeps up has most likely replayed the commit, and only the next sample is
     // missing.
-    return settings.load_balance_driver_transactions && *lag < settings.causal_reads_poll;
+    if (!settings.load_balance_driver_transactions || *lag >= settings.causal_reads_poll)
+        return false;
+    // A wait in a transaction block can keep all its reads off the primary.
+    return session.transaction.is_open() || session.work().request.may_wait_for_replay ||
+           session.cluster().causal.admit_optional_wait(session.now());
 }
 
 bool may_overflow_to(session_state& session, int node)

@@ -325,6 +325,38 @@ TEST_CASE("A waiter brings the polls forward, but not those of a standby that st
     CHECK(at.board.progress_of(1).lag == 0ms);
 }
 
+TEST_CASE("Optional waits cause few extra samples, unless many reads share each")
+{
+    // The interval between writes; the reads after each, which may be those that must wait; and
+    // the writes of three seconds after which reads could wait.
+    const auto [interval, reads, are_optional, expected] =
+        GENERATE(table<clock::duration, int, bool, int>({
+            {1ms, 1, true, 3 * 51},
+            {1ms, 16, true, 3 * 99},
+            {1ms, 32, true, 3000},
+            {1ms, 1, false, 3000},
+            {10ms, 1, true, 300},
+        }));
+    CAPTURE(interval, reads, are_optional);
+    bench at;
+    at.board.request();
+    at.answer(0, {100, 1});
+    int count = 0;
+    for (std::uint64_t lsn = 101; at.now < clock::time_point{1h + 3s}; ++lsn) {
+        at.pass(interval);
+        at.board.request();
+        bool waits = !are_optional;
+        for (int i = 0; are_optional && i < reads; ++i)
+            waits = at.board.admit_optional_wait(at.now);
+        if (waits) at.board.add_waiter();
+        count += waits ? 1 : 0;
+        if (const auto question = at.turn_of(0)) at.sampler.on_answer(*question, {lsn, 1});
+        at.sampler.take_news();
+    }
+    CHECK(count == expected);
+    CHECK(at.board.admit_optional_wait(at.now + (are_optional ? wait_budget::period : 0s)));
+}
+
 TEST_CASE("A standby makes progress at any lag, and a paused one keeps its ticket")
 {
     const std::uint64_t lag = GENERATE(1U, 100U, 2000U);

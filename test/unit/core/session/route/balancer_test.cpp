@@ -281,6 +281,26 @@ TEST_CASE("causal_reads_timeout decides whether a read waits for replay")
     CHECK(waits_for_replay(test.session) == waits);
 }
 
+TEST_CASE("Only reads that could as well go to the primary stop waiting when polls are too many")
+{
+    const std::string for_drivers = "load_balance_driver_transactions = on\n";
+    const auto [parameters, primary_weight, is_waiting, waits] =
+        GENERATE_COPY(table<std::string, int, bool, bool>({
+            {for_drivers, 1, false, false},
+            {for_drivers, 1, true, true},
+            {for_drivers, 0, false, true},
+            {for_drivers + "causal_reads_timeout = 50ms", 1, false, true},
+        }));
+    CAPTURE(parameters, primary_weight, is_waiting);
+    three_nodes test{session_reads + parameters, {primary_weight, 1, 1}};
+    test.need_commit();
+    REQUIRE(waits_for_replay(test.session));
+    while (test.board().admit_optional_wait(test.session.now()))
+        test.board().note_extra_sample(test.session.now());
+    test.session.work().request.may_wait_for_replay = is_waiting;
+    CHECK(waits_for_replay(test.session) == waits);
+}
+
 TEST_CASE("No read waits for standbys whose replay position is unknown")
 {
     three_nodes test{GENERATE(session_reads, cluster_reads) + "causal_reads_timeout = 1s"};
