@@ -404,6 +404,17 @@ task<server_connection*> avoid_foreign_settings(session_state& session, server_c
     co_return nullptr;
 }
 
+/// Returns the standby that could get BEGIN with the request, if it still owes replies, as to the
+/// last transaction's ROLLBACK.
+server_connection* busy_standby(session_state& session, const request_route& route)
+{
+    if (!session.transaction.is_deferred() || !session.work().request.may_begin_on_standby ||
+        route.node < 0 || route.node == session.checkout.main_node())
+        return nullptr;
+    auto* const server = session.checkout.connection_to(route.node);
+    return server && !server->ledger.is_idle() ? server : nullptr;
+}
+
 }  // namespace
 
 server_connection* check_out_at_once(session_state& session, const request_framing& framing,
@@ -431,7 +442,14 @@ task<server_connection*> check_out(session_state& session, const request_framing
                                    request_route& route)
 {
     auto& client = session.client;
-    session.work().request.sends_deferred_begin = false;  // replayed state must follow the BEGIN
+    auto& request = session.work().request;
+    if (auto* const busy = busy_standby(session, route)) {
+        if (co_await finish_internal(session, *busy)) {
+            if (auto* const ready = check_out_after_queue(session, framing, route)) co_return ready;
+        }
+    }
+    // Replayed state must follow the BEGIN.
+    request.sends_deferred_begin = request.may_begin_on_standby = false;
     for (bool has_lost_connection = false;;) {
         auto* const server = co_await check_out_connection(session, route, &framing);
         if (!server || client.is_over()) co_return nullptr;

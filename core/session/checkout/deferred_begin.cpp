@@ -102,6 +102,17 @@ void route_setting_to_standby(session_state& session, const request_framing& fra
                  .choice = {routing::target::balanced, routing::reason::read_balanced}};
 }
 
+/// Returns true for a whole request with one SELECT, before which pgtorii sends no Sync of its own.
+bool is_lone_select(const session_work& work, const request_framing& framing)
+{
+    const auto& facts = work.request.facts;
+    const bool is_single =
+        framing.type == request_framing::kind::query || work.request.is_single_statement;
+    return is_single && framing.is_whole && facts && !facts->is_multi() &&
+           facts->first().kind == statement_kind::select && !facts->uses_process_ids &&
+           !facts->names_statements;
+}
+
 /// Returns true if the BEGIN of a deferred transaction has already been sent to the primary.
 bool has_sent_begin(const server_connection& primary)
 {
@@ -229,12 +240,17 @@ void route_deferred(session_state& session, const request_framing& framing, requ
     const bool is_single = framing.type == request_framing::kind::query
                                ? work.request.facts->is_self_contained
                                : work.request.is_single_statement;
-    // It must be possible to repeat the request if the primary turns out to be down.
-    work.request.sends_deferred_begin =
-        is_single && !routing::begins_or_ends(work.request.facts->first()) &&
-        route.node == session.cluster().view->primary &&
-        std::cmp_less_equal(framing.bytes, session.client.settings->repair_bytes_max) &&
-        is_unstarted_transaction(session);
+    // It must be possible to repeat the request if its server turns out to be down.
+    const auto& settings = *session.client.settings;
+    const bool is_first = std::cmp_less_equal(framing.bytes, settings.repair_bytes_max) &&
+                          is_unstarted_transaction(session);
+    work.request.sends_deferred_begin = is_first && is_single &&
+                                        !routing::begins_or_ends(work.request.facts->first()) &&
+                                        route.node == session.cluster().view->primary;
+    work.request.may_begin_on_standby = is_first && settings.load_balance_driver_transactions &&
+                                        is_lone_select(work, framing) &&
+                                        !session.record.tracker.is_repeatable_read() &&
+                                        session.record.settings.transaction_change_count() == 0;
 }
 
 bool is_unstarted_transaction(const session_state& session)

@@ -215,7 +215,8 @@ bool must_discard_plans(const session_state& session, server_connection& server)
     case setup_step::snapshot:
         return due_if(must_take_snapshot(session) && server.node() == checkout.main_node());
     case setup_step::standby_part:
-        return due_if(server.node() != checkout.main_node() && !is_standby_ready(session, server));
+        if (server.node() == checkout.main_node() || is_standby_ready(session, server)) break;
+        return joins_with_request(session, server) ? due::with_request : due::now;
     case setup_step::channels: return due_if(session.channels.must_reclaim(server.node()));
     case setup_step::sequence_values:
         return due_if(!work.request.plain_read && reads_foreign_sequences(session, server));
@@ -452,6 +453,16 @@ server_connection* ready_connection(session_state& session, int node, bool reset
                           !has_step_due(session, *server, resets_inline ? due::now : due::as_reset,
                                         std::make_index_sequence<all_steps.size()>{});
     return is_ready ? server : nullptr;
+}
+
+bool joins_with_request(const session_state& session, const server_connection& server)
+{
+    const auto& transaction = session.transaction;
+    return transaction.is_deferred() && session.work().request.may_begin_on_standby &&
+           transaction.status() == 'T' && !transaction.is_in_request() &&
+           server.node() != session.checkout.main_node() && server.status == 'I' &&
+           !server.residue.has(residue::read_transaction) &&
+           server.isolation == connection_isolation::read_committed;
 }
 
 bool is_ready_for_pipelining(session_state& session, server_connection& server)

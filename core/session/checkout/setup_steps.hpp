@@ -19,6 +19,10 @@ namespace pgtorii::core {
 /// null. `resets_inline` is the result of may_reset_inline().
 server_connection* ready_connection(session_state& session, int node, bool resets_inline = false);
 
+/// Returns true if a standby's part of the transaction is to begin in one round trip with the
+/// request.
+bool joins_with_request(const session_state& session, const server_connection& server);
+
 /// Returns true if the analyzed request may follow others on `server` without awaiting their
 /// replies.
 bool is_ready_for_pipelining(session_state& session, server_connection& server);

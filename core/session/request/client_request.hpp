@@ -158,6 +158,8 @@ struct client_request {
     bool has_checked_memcached = false;  ///< memcached was checked for DDL by other instances.
     /// A deferred BEGIN may go to the primary with the request.
     bool sends_deferred_begin = false;
+    /// The same holds for a standby, if its connection needs nothing else.
+    bool may_begin_on_standby = false;
     /// The request is a BEGIN that will be deferred, so its connection may lack the session's
     /// settings.
     bool needs_no_settings = false;

@@ -216,12 +216,11 @@ void queue_counter_baseline(session_state& session, server_connection& server)
     out.sync().queue();
 }
 
-}  // namespace
-
-void queue_begin(session_state& session, server_connection& server)
+void queue_begin_statement(session_state& session, server_connection& server, bool is_standby)
 {
     internal_messages out{session.worker(), server, consumer::prelude};
-    out.parse({}, session.record.tracker.modes().begin_statement(false)).bind({}, {}).execute({});
+    out.parse({}, session.record.tracker.modes().begin_statement(is_standby));
+    out.bind({}, {}).execute({});
     const auto& items = session.work().request.items;
     // A later Bind of the unnamed statement must not run this BEGIN.
     if (!items.empty() && (items.front().type != 'P' || items.front().name_bytes > 0)) {
@@ -229,6 +228,13 @@ void queue_begin(session_state& session, server_connection& server)
         server.statements.erase(std::string{});
     }
     out.queue();
+}
+
+}  // namespace
+
+void queue_begin(session_state& session, server_connection& server)
+{
+    queue_begin_statement(session, server, false);
     session.transaction.end_deferral();
     session.work().progress.has_sent_deferred_begin = true;
     session.cluster().counters.count(server.node(), routing::statement_class::other);
@@ -252,6 +258,11 @@ void send_request(session_state& session, server_connection& server, const reque
     const bool begins = transaction.is_deferred() && server.node() == main;
     always_assert(!begins || (is_new && work.request.sends_deferred_begin));
     const bool resets = may_reset_inline(session, framing, server);
+    const bool joins = joins_with_request(session, server);
+    if (joins) {
+        server.residue.add(residue::read_transaction);
+        server.transaction_settings = 0;
+    }
     if (is_new) begin_request(session, server, framing, bytes, main);
     if (server.ledger.is_idle()) send_application_name(session, server);
     if (!server.names_to_close.empty() && server.ledger.is_idle())
@@ -267,6 +278,7 @@ void send_request(session_state& session, server_connection& server, const reque
     server.last_request_at = session.now();
     if (resets) queue_reset(session, server);
     if (begins) queue_begin(session, server);
+    if (joins) queue_begin_statement(session, server, true);
 
     if (framing.type == request_framing::kind::query) {
         send_query(session, server, framing, bytes);
@@ -286,7 +298,7 @@ void send_request(session_state& session, server_connection& server, const reque
                   work.portals.has_on_other_nodes(checkout.main_node()))));
         }
     }
-    if (begins || resets) (void)server.flush();  // the next read detects a failure
+    if (begins || joins || resets) (void)server.flush();  // the next read detects a failure
     if (begins) {
         // This request cannot commit, so the next primary may run it if this one is lost. Unknown
         // code may have effects outside its transaction.

@@ -8,6 +8,7 @@ import time
 import harness
 import wire
 from gate import Gate
+from relay import Relay
 from test_causal import paused
 from test_pipelines import MODES
 from wire import FLUSH, SYNC, bind, describe_portal, execute, parse
@@ -53,6 +54,43 @@ def test_reads_that_come_in_one_batch_with_begin_are_balanced(cluster):
                 assert ports(client.ask(batch(READ, READ, "COMMIT"))) == [standby, standby]
                 assert ports(client.ask(batch(begin, READ, "ROLLBACK"))) == [standby]
                 assert ports(client.ask(*messages(begin), FLUSH, batch(READ, "COMMIT"))) == [standby]
+
+
+class Recorder(Relay):
+    """Keeps what a server receives, in the pieces in which it arrives."""
+
+    def __init__(self, target: int):
+        super().__init__(target=target)
+        self.pieces: list[bytes] = []
+
+    def make_observer(self):
+        return self.pieces.append
+
+
+def test_begin_reaches_a_standby_together_with_the_first_read(cluster):
+    read, fails = "SELECT count(*) FROM counter", "SELECT 1 / n FROM counter"
+    in_transaction = f"SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND query = '{read}'"
+    for mode, is_batch in itertools.product(MODES, (True, False)):
+        with Recorder(cluster.standbys[0].port) as standby, \
+                client_of(cluster, pool_mode=mode, backend_port1=standby.port) as client:
+            def begin(sql):
+                if is_batch:
+                    return client.ask(batch("BEGIN READ ONLY", sql))
+                client.query("BEGIN READ ONLY")
+                return client.query(sql)
+
+            for number in range(8):
+                if number == 2:
+                    standby.pieces.clear()
+                assert begin(read).one == "1"
+                assert int(cluster.standbys[0].one(in_transaction)) == 1
+                assert client.query("COMMIT").tags == ["COMMIT"]
+                assert begin(fails).error["C"] == "22012"
+                assert client.query(read).error["C"] == "25P02"
+                assert client.query("COMMIT").tags == ["ROLLBACK"]
+            begins = [piece for piece in standby.pieces if b"BEGIN READ ONLY" in piece]
+            assert len(begins) == 12
+            assert all(b"FROM counter" in piece for piece in begins), begins
 
 
 def test_a_batch_stays_on_the_primary_by_default(cluster):
