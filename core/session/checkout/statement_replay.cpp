@@ -197,14 +197,6 @@ settings_switch switch_with_saved_values(const session_settings::text_settings_p
     return switching;
 }
 
-/// Returns true for SET TRANSACTION and its other forms within a transaction block.
-bool changes_characteristics(const routing::statement_facts& statement)
-{
-    using enum routing::statement_kind;
-    return statement.kind == set_transaction || statement.kind == begin ||
-           (statement.kind == set && routing::is_transaction_setting(statement.name));
-}
-
 sequence_use sequence_use_of(session_state& session, const routing::query_facts_ptr& sent)
 {
     using routing::statement_effects;
@@ -237,58 +229,20 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
 
 bool cannot_use_sequences(const routing::query_facts& text)
 {
-    return text.is_self_contained && (routing::begins_or_ends(text.first()) ||
-                                      text.first().kind == routing::statement_kind::set);
-}
-
-/// DISCARD takes a snapshot, after which SET TRANSACTION may only repeat the characteristics of the
-/// transaction. Returns the command that gives a transaction block in advance those which `query`
-/// chooses before its first query; it is empty if none is needed. Returns nullopt if no command
-/// makes up for the earlier snapshot.
-std::optional<std::string> characteristics_for(const server_connection& server,
-                                               const routing::query_facts& query)
-{
-    using enum routing::isolation;
-    if (server.status != 'T') return "";
-    std::string_view level;
-    bool is_read_write = false;
-    for (const auto& each : query.statements) {
-        if (each.kind == statement_kind::lock && !level.empty()) return std::nullopt;
-        if (!changes_characteristics(each) && each.kind != statement_kind::set) break;
-        if (!changes_characteristics(each) || each.name == "session characteristics") continue;
-        const std::string_view wanted = each.begin_isolation == unspecified    ? level
-                                        : each.begin_isolation == serializable ? "SERIALIZABLE"
-                                        : each.begin_isolation == repeatable_read
-                                            ? "REPEATABLE READ"
-                                        : each.begin_uncommitted ? "READ UNCOMMITTED"
-                                                                 : "READ COMMITTED";
-        if (each.begin_deferrable || each.begin_not_deferrable ||
-            each.name == "transaction_deferrable" || (!level.empty() && wanted != level))
-            return std::nullopt;
-        level = wanted;
-        is_read_write |= each.begin_read_write;
-    }
-    if (level.empty()) return is_read_write ? "SET TRANSACTION READ WRITE" : "";
-    return fmt::format("SET TRANSACTION ISOLATION LEVEL {}{}", level,
-                       is_read_write ? ", READ WRITE" : "");
-}
-
-/// Adds DISCARD SEQUENCES. `query` is the Query that follows it, or null.
-internal_messages& add_discard(internal_messages& out, const server_connection& server,
-                               const routing::query_facts* query)
-{
-    const auto sql = query ? characteristics_for(server, *query).value_or("") : "";
-    if (!sql.empty()) out.run(sql);
-    return out.run("DISCARD SEQUENCES");
+    return count_before_snapshot(text) == text.statements.size() ||
+           (text.is_self_contained && (routing::begins_or_ends(text.first()) ||
+                                       text.first().kind == routing::statement_kind::set));
 }
 
 /// Returns true if DISCARD SEQUENCES can precede the current request, and `test` holds for a text
-/// that the request may run. Otherwise that command goes directly before its Execute.
+/// that the request may run. Otherwise that command goes directly before its Execute, or into its
+/// Query.
 bool can_discard_before(const session_state& session, const server_connection& server,
                         const auto& test)
 {
     const auto& request = session.work().request;
-    if (request.items.empty()) return request.facts && test(request.facts);
+    if (request.items.empty())
+        return request.facts && !discards_inside_query(session, server) && test(request.facts);
     // DISCARD takes a snapshot, so it must follow such statements.
     const auto precedes_snapshot = [](const request_message& item) {
         return item.is(routing::statement_kind::begin) ||
@@ -457,7 +411,7 @@ void prepare_for_message(session_state& session, server_connection& server,
                                  server.residue.has(residue::foreign_sequences);
     if ((needs_checks || may_read_values) && item.type == 'E' &&
         must_discard_sequences(session, server, item.facts()))
-        discard_sequences_in_request(session.worker(), server, *facts);
+        discard_sequences_in_request(session.worker(), server);
 }
 
 bool needs_earlier_snapshot(const session_record& record, const transaction& transaction,
@@ -496,10 +450,17 @@ bool must_discard_sequences(session_state& session, server_connection& server,
                           (request.items.empty() || !request.is_pipeline) &&
                           !session.pinning.is_pinned();
     if (!checkout.sequences.note_use(server, use, is_alone)) return false;
-    if (!use.reads_values && !characteristics_for(server, *sent)) return false;
     if (!server.residue.remove(residue::foreign_sequences)) return false;
     session.work().progress.has_sent_discard = true;
     return true;
+}
+
+bool discards_inside_query(const session_state& session, const server_connection& server)
+{
+    const auto& work = session.work();
+    const bool is_in_transaction = server.status != 'I' || (session.transaction.is_in_request() &&
+                                                            work.progress.has_embedded_query);
+    return is_in_transaction && count_before_snapshot(*work.request.facts) > 0;
 }
 
 bool reads_foreign_sequences(session_state& session, const server_connection& server)
@@ -510,8 +471,6 @@ bool reads_foreign_sequences(session_state& session, const server_connection& se
     return can_discard_before(session, server, [&](const routing::query_facts_ptr& text) {
         if (cannot_use_sequences(*text)) return false;
         const auto use = sequence_use_of(session, text);
-        // If the server refuses the characteristics, the client must get that error.
-        if (use.advances && !characteristics_for(server, *text).value_or("").empty()) return true;
         // If DISCARD were canceled, the request would still run outside a transaction block, or
         // after a ROLLBACK. In a failed transaction, there is no later chance for a Query with
         // unknown effects.
@@ -529,15 +488,13 @@ bool discard_sequences_before_request(session_state& session, server_connection&
     };
     if (!can_discard_before(session, server, must_discard)) return false;
     internal_messages out{session.worker(), server, consumer::sequence_reset};
-    add_discard(out, server, request.items.empty() ? request.facts.get() : nullptr).sync().send();
+    out.run("DISCARD SEQUENCES").sync().send();
     return true;
 }
 
-void discard_sequences_in_request(worker_context& worker, server_connection& server,
-                                  const routing::query_facts& text)
+void discard_sequences_in_request(worker_context& worker, server_connection& server)
 {
-    internal_messages out{worker, server, consumer::replay};
-    add_discard(out, server, &text).send();
+    internal_messages{worker, server, consumer::replay}.run("DISCARD SEQUENCES").send();
     server.note_sequences_discarded();
 }
 

@@ -91,8 +91,9 @@ bool reads_foreign_sequences(session_state& session, const server_connection& se
 /// the request, it would make a statement that must run alone fail (25001). A request whose end has
 /// not arrived may still execute what it prepares.
 bool discard_sequences_before_request(session_state& session, server_connection& server);
-/// Sends DISCARD SEQUENCES in the middle of a request, before `text` runs.
-void discard_sequences_in_request(worker_context& worker, server_connection& server,
-                                  const routing::query_facts& text);
+/// Sends DISCARD SEQUENCES in the middle of a request.
+void discard_sequences_in_request(worker_context& worker, server_connection& server);
+/// Returns true if DISCARD SEQUENCES cannot precede the current Query: see inserted_discard.
+bool discards_inside_query(const session_state& session, const server_connection& server);
 
 }  // namespace pgtorii::core

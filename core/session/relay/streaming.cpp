@@ -36,8 +36,9 @@ void prepare_embedded_query(session_state& session, server_connection& server)
     if (!had_failed &&
         needs_earlier_snapshot(session.record, session.transaction, *work.request.facts))
         take_snapshot_in_request(session.worker(), server);
-    if (must_discard_sequences(session, server, work.request.facts))
-        discard_sequences_in_request(session.worker(), server, *work.request.facts);
+    if (!discards_inside_query(session, server) &&
+        must_discard_sequences(session, server, work.request.facts))
+        discard_sequences_in_request(session.worker(), server);
     work.needed_statements.clear();
     for (const auto& each : work.request.facts->statements)
         require_named_statements(session.client, session.record, work, each);
@@ -68,11 +69,11 @@ bool forward_query(session_state& session, server_connection& server, const requ
     }
     client.log_received(bytes);
     if (session.checkout.connections.size() > 1) end_request_elsewhere(session, &server);
+    work.progress.has_embedded_query = true;
     prepare_embedded_query(session, server);
     work.request.reason = routing::reason::multi_statement;
     work.progress.statement_index = 0;
     work.progress.locator = {};
-    work.progress.has_embedded_query = true;
     work.commit.give_up();
     send_query(session, server, query, bytes);
     client.input.consume(query.bytes);

@@ -443,6 +443,16 @@ bool is_between_requests(const session_work& work, const server_connection& serv
     return has_queued(work) && server.node() == work.pipeline->node() && server.ledger.is_idle();
 }
 
+/// Makes a CommandComplete an internal reply if it is that of an inserted DISCARD SEQUENCES.
+void hide_inserted_discard(session_work& work, server_connection& server, protocol::step& reply)
+{
+    if (reply.what != protocol::verdict::forward || reply.kind != protocol::expected_kind::query ||
+        !work.progress.discard.take_completion(work.progress.statement_index))
+        return;
+    server.residue.remove(residue::foreign_sequences);
+    reply.what = protocol::verdict::swallow;
+}
+
 /// Processes a buffer of replies, and forwards those for the client. Returns the number of bytes
 /// consumed; the caller must pass the incomplete rest again. Returns nullopt for an unexpected
 /// message.
@@ -478,7 +488,8 @@ std::optional<std::size_t> scan_replies(session_state& session, server_connectio
         if (!is_whole && header->total() <= held_row_bytes_max) break;
         const auto body = bytes.subspan(at + protocol::frame_header::size,
                                         available - protocol::frame_header::size);
-        const auto reply = server.ledger.on_message(header->type, body);
+        auto reply = server.ledger.on_message(header->type, body);
+        if (header->type == 'C') hide_inserted_discard(work, server, reply);
         if (reply.what == protocol::verdict::misfit) {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
             log_replies(client, work, server,

@@ -19,6 +19,13 @@ namespace pgtorii::core {
 
 namespace {
 
+void substitute_error(held_replies& held, std::string_view body)
+{
+    protocol::message_buffer out;
+    out.head('E', static_cast<std::uint32_t>(body.size() + 4));
+    held.substitute(out.raw(std::as_bytes(std::span{body})).bytes());
+}
+
 /// Replaces an error that mentions the statement's shared name by one with the client's name.
 void restore_client_name(held_replies& held, std::span<const std::byte> error,
                          const prepared_statement& statement)
@@ -27,9 +34,7 @@ void restore_client_name(held_replies& held, std::span<const std::byte> error,
     const auto at = rewritten.find(statement.shared_name);
     if (statement.shared_name.empty() || at == std::string::npos) return;
     rewritten.replace(at, statement.shared_name.size(), statement.name);
-    protocol::message_buffer out;
-    out.head('E', static_cast<std::uint32_t>(rewritten.size() + 4));
-    held.substitute(out.raw(std::as_bytes(std::span{rewritten})).bytes());
+    substitute_error(held, rewritten);
 }
 
 /// Handles a FATAL error of a server. Returns true to forward it to the client.
@@ -387,6 +392,10 @@ bool on_error(session_state& session, server_connection& server, std::span<const
             report_rollback(session.client, work, *lost);
         else if (code == "25P02")
             report_internal_failure(session, server);
+    }
+    if (reply.kind == protocol::expected_kind::query && !work.held.has_substitute()) {
+        if (const auto restored = work.progress.discard.restore_position(body))
+            substitute_error(work.held, *restored);
     }
     if (bound && !work.held.has_substitute()) {
         restore_client_name(work.held, body, *bound);

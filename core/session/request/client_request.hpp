@@ -3,6 +3,7 @@
 #include "core/base/always_assert.hpp"
 #include "core/commit/commit_wait.hpp"
 #include "core/prepared/prepared_statements.hpp"
+#include "core/session/request/inserted_discard.hpp"
 #include "routing/rules/decision.hpp"
 #include "routing/sql/builtin_names.hpp"
 #include "routing/sql/statement_locator.hpp"
@@ -283,6 +284,7 @@ public:
     void forget_signals() { has_signaled_ = false; }
 
     core::commit_wait commit_wait;
+    inserted_discard discard;
 
     // These independent fields record what the statements of the request have done.
     std::size_t statement_index = 0;     ///< The number of completed statements of a Query.

@@ -22,7 +22,9 @@
 
 #include <algorithm>
 #include <functional>
+#include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 
 namespace pgtorii::core {
@@ -219,14 +221,21 @@ void note_execute(session_state& session, server_connection& server, const reque
     if (changes_session_state(session.record, item)) work.progress.sent_state_change();
 }
 
-/// Sends a Query with its process IDs translated for the server. Returns false, and sends nothing,
-/// if it needs no translation.
+/// Sends a Query with its process IDs translated for the server, and with DISCARD SEQUENCES if
+/// `discards`. Returns false, and sends nothing, if the text needs no change.
 [[gnu::noinline]] bool send_rewritten_query(session_state& session, server_connection& server,
-                                            std::span<const std::byte> bytes)
+                                            std::span<const std::byte> bytes, bool discards)
 {
-    const auto sql = session.ids().rewrite_query(server, *whole_query_text(bytes));
+    auto& work = session.work();
+    const auto original = *whole_query_text(bytes);
+    std::optional<std::string> sql;
+    if (work.request.facts->uses_process_ids) sql = session.ids().rewrite_query(server, original);
+    if (discards) {
+        sql = work.progress.discard.insert(*work.request.facts, sql ? *sql : original);
+        server.residue.add(residue::foreign_sequences);  // until the command has completed
+    }
     if (!sql) return false;
-    session.work().commit.give_up();
+    work.commit.give_up();
     internal_messages{session.worker(), server, consumer::client}.query(*sql).send();
     return true;
 }
@@ -535,17 +544,21 @@ void send_query(session_state& session, server_connection& server, const request
     // Inside an extended request, an internal Query or Sync would end the transaction. The server
     // may also skip the client's Query, and keep the unnamed statement.
     const bool is_alone = !work.progress.has_embedded_query;
-    if (is_alone && framing.is_whole && !work.request.is_plain_read() &&
-        must_discard_sequences(session, server, work.request.facts))
+    const bool may_discard = framing.is_whole && !work.request.is_plain_read();
+    const bool is_inside = may_discard && discards_inside_query(session, server);
+    const bool discards = may_discard && (is_alone || is_inside) &&
+                          must_discard_sequences(session, server, work.request.facts);
+    work.progress.discard = {};
+    if (discards && !is_inside)
         internal_messages{session.worker(), server, consumer::sequence_reset}
             .query("DISCARD SEQUENCES")
             .send();
     note_query(session, server, bytes, framing.is_whole);
     if (is_alone && !server.statements.empty()) close_stale_names(session, server);
-    const bool is_sent =
-        (work.request.facts->uses_process_ids && send_rewritten_query(session, server, bytes)) ||
-        (work.commit.is_enabled() && is_alone && framing.is_whole &&
-         send_marked_query(session, server, bytes));
+    const bool is_sent = ((work.request.facts->uses_process_ids || (discards && is_inside)) &&
+                          send_rewritten_query(session, server, bytes, discards && is_inside)) ||
+                         (work.commit.is_enabled() && is_alone && framing.is_whole &&
+                          send_marked_query(session, server, bytes));
     if (!is_sent) {
         server.ledger.expect(protocol::expected_kind::query);
         server.send(bytes);

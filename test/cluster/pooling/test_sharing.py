@@ -301,6 +301,60 @@ def test_no_indirect_call_reads_the_sequence_values_of_others(cluster):
                 assert (answers[-1].error or {}).get("C") == "55000", requests
 
 
+SNAPSHOT_FREE_STARTS = (
+    "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE, DEFERRABLE", "SET transaction_deferrable = off",
+    "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SHOW work_mem; SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+    "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; LOCK place", "SAVEPOINT a;; LOCK /* ; */ place -- ;\n",
+    f"SET LOCAL search_path = one, \"{'é' * 30};\"; BEGIN NOT DEFERRABLE")
+
+
+def test_a_query_that_begins_without_a_snapshot_is_answered_as_if_no_other_had_used_a_sequence(cluster):
+    """That includes the command tags, and the positions of errors."""
+    begin = parse("BEGIN READ WRITE") + bind() + execute()
+    ends = (HIDDEN_LASTVAL, "SELECT lastval()", "SELECT nextval('s') > 0; SELECT lastval() > 0, nowhere",
+            "SELECT nextval('s') > 0; SELECT pg_cancel_backend(1); SHOW transaction_deferrable")
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as other:
+        for start, end, is_embedded in itertools.product(SNAPSHOT_FREE_STARTS, ends, (False, True)):
+            text = query(f"{start}; {end}")
+            requests = [begin + text] if is_embedded else [begin + SYNC, text]
+            requests += [query("SELECT lastval() > 0"), query("ROLLBACK")]
+            assert not other.query("SELECT nextval('s')").error
+            with gate.wire() as own, wire.Wire(cluster.primary.port).log_in(user="postgres") as direct:
+                got, wanted = ([answer_to(client, each) for each in requests] for client in (own, direct))
+                assert got == wanted, (start, end, is_embedded)
+
+
+def test_a_query_that_fails_before_its_first_snapshot_leaves_no_sequence_values_of_others(cluster):
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as own, gate.wire() as other:
+        assert not other.query("SELECT nextval('s')").error
+        own.query("BEGIN READ WRITE; SAVEPOINT a")
+        assert own.query("LOCK nowhere; SELECT nextval('s')").error["C"] == "42P01"
+        own.query("ROLLBACK TO a")
+        assert own.query("SELECT lastval()").error["C"] == "55000"
+
+
+def test_a_query_that_fails_after_a_lock_keeps_its_own_sequence_values(cluster):
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as own, gate.wire() as other:
+        assert not other.query("SELECT nextval('s')").error
+        own.query("BEGIN READ WRITE; SAVEPOINT a")
+        number = own.query("LOCK place; SELECT nextval('s'); SELECT 1 / 0").rows
+        own.query("ROLLBACK TO a")
+        assert number and own.query("SELECT lastval()").rows == number
+
+
+def test_discarding_the_sequence_values_of_others_takes_no_snapshot_before_a_lock(cluster):
+    cluster.run("CREATE TABLE one.queue (i int)")
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as own, gate.wire() as other, \
+            cluster.primary.session() as writer:
+        assert not other.query("SELECT nextval('s')").error
+        writer.run("BEGIN; INSERT INTO one.queue VALUES (1)")
+        own.query("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        own.send(query("LOCK queue; SELECT count(nextval('s')) FROM queue"))
+        cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
+        writer.run("COMMIT")
+        assert own.answer().one == "1"
+
+
 def test_a_late_isolation_level_is_refused_as_usual_beside_the_sequence_values_of_others(cluster):
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
         for earlier in ("SELECT name FROM place FOR UPDATE", "SAVEPOINT a"):
@@ -324,7 +378,8 @@ def test_unknown_code_does_not_run_unless_the_sequence_values_of_others_are_disc
     with FailingDiscard(target=cluster.primary.port) as relay, \
             Gate(cluster, **ONE_LINK, weights=(1, 0), backend_port0=relay.port) as gate:
         for requests in ([wire.function_call(2559)], [query(sql)], [parse(sql) + bind() + execute() + SYNC],
-                         [query("BEGIN READ WRITE"), query(f"ROLLBACK; {sql}")]):
+                         [query("BEGIN READ WRITE"), query(f"ROLLBACK; {sql}")],
+                         [query("BEGIN READ WRITE"), query(f"SET TRANSACTION DEFERRABLE; ROLLBACK; {sql}")]):
             with gate.wire() as own, gate.wire() as other:
                 other.query("BEGIN; SELECT nextval('s'); COMMIT")
                 assert [own.ask(each) for each in requests][-1].error, requests
