@@ -27,10 +27,13 @@ bound_session classify_bound_session(const session_facts& session, const bound_q
 {
     using namespace std::chrono_literals;
     using enum session_activity;
-    const bool has_state =
-        session.bound_by != bound_by_transaction && session.bound_by != bound_by_statement;
-    const auto age = std::max(session.transaction_time,
-                              session.activity == idle ? clock::duration{} : session.state_time);
+    const bool awaits_check = session.bound_by == bound_by_check;
+    const bool has_state = session.bound_by != bound_by_transaction &&
+                           session.bound_by != bound_by_statement && !awaits_check;
+    // A growing age keeps the session under observation until its check has a result.
+    const auto age = std::max(session.transaction_time, session.activity == idle && !awaits_check
+                                                            ? clock::duration{}
+                                                            : session.state_time);
     const bool is_old = age >= query.limit;
     const bool will_be_evicted =
         (session.activity == idle || session.activity == idle_in_transaction) && idle_limit != 0s &&

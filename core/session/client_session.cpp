@@ -27,10 +27,10 @@ bool has_lasting_state(const session_state& session, const session_facts& facts)
 
     if (pins.state_description().empty() || session.channels.is_pin_brief()) return false;
     if (facts.activity == session_activity::leaving) return false;
-    if (session.has_deferred_check() && !session.deferral->has_found_state())
-        return pins.is_permanent();
+    if (session.has_deferred_check() && !pins.has_found_state()) return pins.is_permanent();
     if (session.checkout.shares_connections())
-        return facts.activity == session_activity::idle || pins.is_permanent();
+        return facts.activity == session_activity::idle || pins.has_found_state() ||
+               pins.is_permanent();
     return pins.has_state() || (has_unmovable_state(session) && !pins.is_check_due());
 }
 
@@ -54,7 +54,7 @@ void report_pinning(const session_state& session, session_facts& facts)
     } else if (state_node >= 0 || session.pinning.is_pinned()) {
         facts.bound_node =
             state_node >= 0 ? state_node : session.checkout.connections.front()->node();
-        facts.bound_by = bound_by_statement;
+        facts.bound_by = session.has_deferred_check() ? bound_by_check : bound_by_statement;
     }
     if (facts.bound_node >= 0 && has_lasting_state(session, facts))
         facts.bound_by = session.pinning.state_description();

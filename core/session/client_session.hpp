@@ -96,6 +96,7 @@ runtime::task<> serve_replication(client& client, checkout& checkout);
 /// The transient reasons that keep a session on a server. Any other reason names session state.
 inline constexpr std::string_view bound_by_transaction = "a transaction";
 inline constexpr std::string_view bound_by_statement = "a statement";
+inline constexpr std::string_view bound_by_check = "a deferred session state check";
 
 /// Describes a session for SHOW and REST: its client, its activity, and what keeps it on a server.
 session_facts facts_of(const session_state& session);

@@ -599,11 +599,12 @@ task<> check_session_state(session_state& session)
         else
             co_await check_suspected_state(session);
     }
+    session.pinning.note_check(has_unmovable_state(session));
     if (!session.deferral) co_return;
     // The OID of a role cannot be looked up while unknown code may have set another one.
     if (session.has_deferred_check() && settings.has_role_by_name())
         session.effects.note_unconfirmed_names();
-    session.deferral->note_check(session.worker().loop, has_unmovable_state(session));
+    session.deferral->note_check(session.worker().loop);
 }
 
 task<> check_standby_state(session_state& session)

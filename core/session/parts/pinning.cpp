@@ -57,7 +57,7 @@ void pinning::list(const char* reason)
 
 void pinning::unpin()
 {
-    is_permanent_ = false;
+    is_permanent_ = has_found_state_ = false;
     if (!has_state()) forget_state();
     state_kinds_ = 0;
     pin_ = nullptr;

@@ -62,6 +62,10 @@ public:
     {
         return is_check_due_ && (pin_ || may_have_state()) && !is_permanent_;
     }
+    /// Records whether a state check has left the session with state, or with doubt about it.
+    void note_check(bool has_found_state) { has_found_state_ = has_found_state; }
+    /// Returns true if the last check did, and the session has not been unpinned since.
+    bool has_found_state() const { return has_found_state_; }
     /// Returns all kinds of state recorded since the session was last unpinned.
     std::uint8_t state_kinds() const { return state_kinds_; }
 
@@ -123,6 +127,7 @@ private:
     std::uint8_t state_kinds_ = 0;
     bool is_permanent_ = false;
     bool is_check_due_ = false;
+    bool has_found_state_ = false;
     evidence evidence_ = evidence::none;
     bool is_unpooled_ = false;
 };

@@ -37,10 +37,9 @@ void check_deferral::end()
     if (!has_spared_check_) prompt_count_ = prompt_count_max;
 }
 
-void check_deferral::note_check(runtime::worker& loop, bool has_found_state)
+void check_deferral::note_check(runtime::worker& loop)
 {
     end();
-    has_found_state_ = has_found_state;
     if (prompt_count_ == 0) return loop.arm(limit_, fixed_limits.state_check);
     --prompt_count_;
     limit_.disarm();

@@ -31,8 +31,6 @@ public:
     bool has_time() const { return limit_.is_armed(); }
     /// Returns true if the session's connections must return to the shared pool after the check.
     bool is_recalled() const { return is_recalled_; }
-    /// Returns true if the last check has left the session with state, or with doubt about it.
-    bool has_found_state() const { return has_found_state_; }
 
     /// Defers the check that is due after a transaction.
     void defer();
@@ -41,7 +39,7 @@ public:
     /// Ends the deferral, if any.
     void end();
     /// Ends the deferral after a check, and starts the next second.
-    void note_check(runtime::worker& loop, bool has_found_state);
+    void note_check(runtime::worker& loop);
 
 private:
     friend class deferred_checks;
@@ -52,7 +50,6 @@ private:
     std::uint8_t prompt_count_ = 0;  // the next checks that are not deferred
     bool has_spared_check_ = false;  // the deferred check covers several transactions
     bool is_recalled_ = false;
-    bool has_found_state_ = false;
 };
 
 /// Lists the sessions of one worker that have deferred a state check, and so hold connections that

@@ -64,6 +64,11 @@ def has(client: wire.Wire, condition: str) -> bool:
     return client.query(f"SELECT {condition}").one == "t"
 
 
+def assert_is_refused_for_lock(gate: Gate) -> None:
+    refusal = gate.refusal("J", 1)
+    assert '"leader"' in refusal and "was canceled" not in gate.log.since(0), refusal
+
+
 def test_a_series_of_hidden_code_shares_one_check(cluster):
     queries = ([CALL], [DO], ["INSERT INTO task VALUES ('SELECT 1')"], [CALL, WRITE], ["BEGIN", DO, "COMMIT"],
                ["BEGIN", CALL, "SELECT 1 / 0", "ROLLBACK"], ["SELECT run('SELECT 1 / 0')"])
@@ -278,3 +283,36 @@ def test_a_switchover_runs_the_check():
                 assert gate.ask("J", 1) == PCP_DONE
                 for each in (calling, doing, leader):
                     play(each, WRITE)
+
+
+def test_a_busy_session_with_state_gets_a_switchover_refused_before_any_client_is_held():
+    """The session's next statement is always on its way, so that no list of sessions finds it idle."""
+    nap = wire.query("SELECT run('SELECT pg_sleep(0.02)')")
+    with scenario(1, pool_mode="transaction", **ON) as (_, gate):
+        gate.cluster.run(DEFINITIONS)
+        for is_deferred in (True, False):
+            gate.reload(defer_state_check="on" if is_deferred else "off")
+            with gate.wire(application_name="leader") as leader:
+                if is_deferred:
+                    defer(gate.cluster, leader)
+                play(leader, "SELECT run('SELECT pg_advisory_lock(7)')")
+                leader.send(*[nap] * 600)
+                gate.cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
+                assert_is_refused_for_lock(gate)
+
+
+def test_a_switchover_waits_for_the_result_of_a_slow_check():
+    for mode in MODES:
+        with scenario(1, pool_mode=mode, **ON) as (_, gate):
+            gate.cluster.run(DEFINITIONS)
+            primary = gate.cluster.primary
+            with gate.wire(application_name="leader") as leader, primary.session() as blocker:
+                defer(gate.cluster, leader)
+                play(leader, "SELECT run('SELECT pg_advisory_lock(7)')")
+                blocker.run("BEGIN; LOCK pg_depend")
+
+                def release() -> None:
+                    primary.wait_for_backends("application_name = 'leader' AND wait_event_type = 'Lock'")
+                    blocker.run("SELECT pg_sleep(0.3); COMMIT")
+
+                harness.run_in_parallel(lambda: assert_is_refused_for_lock(gate), release)
