@@ -166,6 +166,7 @@ std::size_t read_rows(row_list rows, oid object, any_relation_entry& out)
     for (const auto& row : rows) {
         if (row.what == "read") add_tree_call(row.object, {}, out.reads);
         if (row.what == "write") add_tree_call(row.object, {}, out.writes);
+        if (row.what == "sequence") out.reads.relations.push_back(row.object);
         if (row.what == "opaque") out.writes.effects |= effect::unknown;
         if (row.what == "trigger") add_action(row, object, triggers);
         if (row.what == "cascade") {

@@ -122,6 +122,7 @@ void add_code_facts(const code_facts& code, code_summary& into)
     if (!code.is_complete) into.effects |= effect::unknown;
     if (code.has_dynamic_sql) into.effects |= effect::runs_dynamic_sql;
     if (code.has_time_literal) into.effects |= effect::reads_transaction_time;
+    if (code.may_read_sequence) into.effects |= effect::reads_server_state;
     if (code.opens_cursor) into.effects |= effect::uses_cursor;
     for (const auto& each : code.body.statements) add_body_statement(each, into);
     for (const auto& each : code.builders) add_builder(each, into);

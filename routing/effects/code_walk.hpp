@@ -19,6 +19,8 @@ struct call_context {
     bool is_deferred = false;      ///< The code may run at COMMIT, under another search_path.
     /// The code only runs if a value is coerced to the domain of a column, as in "column = '{1}'".
     bool is_coercion = false;
+    /// The code runs if a read names its relation, and dynamic SQL computes that name.
+    bool is_behind_computed_name = false;
     std::uint16_t scope = 0;  ///< An index into code_walk::scopes_.
     friend auto operator<=>(const call_context&, const call_context&) = default;
 

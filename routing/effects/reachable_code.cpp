@@ -91,6 +91,10 @@ void code_walk::add_effects(unsigned effects, const call_context& context)
         for (const auto each : environment_->event_triggers)
             reach(entry_kind::function, each, context.below(origin::write));
     }
+    if (context.is_behind_computed_name) {
+        facts_.locks_rows |= has(takes_transaction_lock);
+        facts_.asks_of_server |= has(sets_state | reads_sequence);
+    }
     if (context.from == origin::write) return;
     facts_.calls_volatile_function |=
         has(needs_primary) || (context.decides_route() && has(is_volatile));
@@ -220,6 +224,8 @@ void code_walk::visit_relation(const object_visit& visit)
     // IMMUTABLE function reads no table.
     if (relation->is_system || inner.is_in_function) add_effects(effect::varies, inner);
     if (relation->kind == 'S') add_effects(effect::reads_server_state, inner);
+    facts_.asks_of_server |=
+        relation->kind == 'S' && inner.is_behind_computed_name && !inner.is_coercion;
     if (relation->is_system || relation->has_foreign) effects_ |= effect::reads_beyond_tables;
     add_code(relation->code, inner);
     add_casts(relation->row_type, false, inner);
@@ -308,8 +314,10 @@ void code_walk::add_any_relation(unsigned events, const call_context& context)
     if (events != 0) add_effects(effect::writes_unknown | effect::advances_sequence, context);
     const auto* const all = names_.find<any_relation_entry>({entry_kind::any_relation});
     if (!all || !environment_) return;
-    // As behind a write, the code of unrelated relations does not decide the route.
+    // As behind a write, the code of unrelated relations does not decide the route. The exceptions
+    // are locks, settings and sequences, which few views use.
     auto inner = context;
+    inner.is_behind_computed_name |= events == 0 && context.from != origin::write;
     inner.from = origin::write;
     std::vector<call_context> contexts{inner};
     // Foreign keys and partitions turn an update or a deletion into any other change.
@@ -541,6 +549,8 @@ resolution walk_text(catalog_store& store, revision min_revision, std::string_vi
     auto narrow =
         code_walk{store, min_revision, is_ddl, false}.run(namespace_key, is_for_any_role, text);
     narrow.may_shadow_object |= found.may_shadow_object;
+    narrow.facts.locks_rows |= facts.locks_rows;
+    narrow.facts.asks_of_server |= facts.asks_of_server;
     return narrow;
 }
 

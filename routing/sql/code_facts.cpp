@@ -2,6 +2,7 @@
 
 #include "core/base/ascii.hpp"
 #include "routing/sql/analyze.hpp"
+#include "routing/sql/computed_relations.hpp"
 #include "routing/sql/custom_settings.hpp"
 #include "routing/sql/dollar_tags.hpp"
 #include "routing/sql/lexer.hpp"
@@ -92,6 +93,10 @@ code_facts analyze_parts(const plpgsql_parts& parts, std::string_view source)
             code.is_complete = false;
             continue;
         }
+        code.may_read_sequence |= each.has_placeholders &&
+                                  text.first().kind == statement_kind::select &&
+                                  std::ranges::any_of(text.first().relations, is_computed_name) &&
+                                  may_read_computed_sequence(each.text);
         add(std::move(text));
         code.has_dynamic_sql = true;
         code.has_time_literal |= may_have_time_literal(each.text);

@@ -17,6 +17,7 @@ struct code_facts {
     std::vector<std::string> builders;  ///< See dynamic_sql.
     bool is_complete = false;           ///< The code runs nothing but `body`.
     bool has_dynamic_sql = false;       ///< Some of `body` is dynamic SQL.
+    bool may_read_sequence = false;     ///< Through a computed name.
     bool opens_cursor = false;
     bool has_time_literal = false;  ///< A constant may be 'now' or the like.
 };

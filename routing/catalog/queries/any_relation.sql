@@ -1,6 +1,7 @@
 -- The code behind all permanent relations and types of users, each function once. "read" and "write" rows have the
 -- OID of a function that an expression calls. "opaque" stands for code that this summary cannot describe: a rule, or a
--- view that could update pg_settings. Beyond the limit here, "too many" tells that the other rows are incomplete.
+-- view that could update pg_settings. A "sequence" row stands for all sequences that views and policies use. Beyond the
+-- limit here, "too many" tells that the other rows are incomplete.
 WITH code AS (
     SELECT * FROM (
         SELECT CASE WHEN ev_type = '1' THEN 'read' ELSE 'opaque' END, ev_class, ev_action::text, 0::oid, ''
@@ -38,5 +39,11 @@ FROM code, LATERAL (
     SELECT 'opaque', 0, '' WHERE what = 'opaque' OR strpos(tree, concat(':relid ', 'pg_settings'::regclass::oid, ' ')) > 0
     OFFSET 0) AS r
 WHERE relation = 0 OR owner IS NOT NULL
+UNION ALL (
+    SELECT '', 'sequence', oid, '', '', '' FROM pg_class
+    WHERE relkind = 'S' AND relpersistence <> 't' AND oid IN (
+        SELECT refobjid FROM pg_depend
+        WHERE refclassid = 'pg_class'::regclass AND classid IN ('pg_rewrite'::regclass, 'pg_policy'::regclass))
+    ORDER BY oid LIMIT 1)
 UNION ALL
 SELECT '', CASE WHEN count(*) > 20000 THEN 'too many' ELSE 'complete' END, 0, '', '', '' FROM code

@@ -120,6 +120,53 @@ def test_a_write_to_a_computed_table_invalidates_cached_results(cluster):
     }, **NO_CATALOG_CHECKS)
 
 
+def read_of_computed_name(query: str) -> str:
+    return (f"CREATE OR REPLACE FUNCTION g(name text) RETURNS text STABLE LANGUAGE plpgsql"
+            f" AS $$DECLARE r record; BEGIN EXECUTE format('{query}', name, reverse('eulav_tsal')) INTO r;"
+            " RETURN r; END$$;")
+
+
+def test_a_computed_name_may_be_that_of_a_sequence(cluster):
+    """A standby's sequence is ahead by the values that the primary has logged in advance."""
+    def run_case(stage):
+        stage.define(COUNTER_TABLE + "CREATE SEQUENCE s; SELECT nextval('s')")
+        client = stage.client()
+        for query in ("TABLE %I", "SELECT * FROM public.%I", "SELECT q.* FROM %I q WHERE xmin IS NOT NULL",
+                      "SELECT %2$I FROM %1$I", "SELECT log_cnt FROM %I", "SELECT n FROM %I q (n) WHERE n > 0",
+                      "SELECT * FROM %I, t WHERE v = 1", "SELECT * FROM %I, generate_series(1, 1) AS n WHERE n = 1",
+                      "SELECT * FROM (SELECT 1 AS n, * FROM %I) q WHERE n = 1"):
+            run(client, read_of_computed_name(query))
+            cluster.wait_for_replay()
+            stages.reads(client, "SELECT g('s')", stage.oracle("SELECT g('s')"), query)
+        for query in ("SELECT v FROM %I", "SELECT count(*) * 1 FROM %I", "SELECT * FROM %I WHERE v = 1",
+                      "SELECT a.v FROM %I a JOIN t USING (v)"):
+            run(client, read_of_computed_name(query))
+            cluster.wait_for_replay()
+            expect(client, "SELECT inet_server_port() WHERE g('t') = '(1)'", str(cluster.standbys[0].port), query)
+
+    play(cluster, run_case, SESSIONS, weights=(0, 1), **NO_CATALOG_CHECKS)
+
+
+def test_a_computed_name_may_be_that_of_a_view_that_needs_the_primary(cluster):
+    def run_case(stage, definitions):
+        stage.define(COUNTER_TABLE + "CREATE SEQUENCE s;" + read_of_computed_name("SELECT v FROM %I"))
+        cluster.wait_for_replay()
+        client, port = stage.client(), "SELECT inet_server_port() WHERE g('{}') IS NOT NULL"
+        expect(client, port.format("t"), str(cluster.standbys[0].port))
+        run(client, definitions)
+        cluster.wait_for_replay()
+        expect(client, port.format("w"), str(cluster.primary.port))
+
+    play(cluster, run_case, SESSIONS | TRANSACTIONS, {
+        "a session's lock": ("CREATE VIEW w AS SELECT pg_try_advisory_lock(1) AS v",),
+    }, variants={
+        "a transaction's lock": ("CREATE VIEW w AS SELECT pg_try_advisory_xact_lock(1) AS v",),
+        "a sequence": ("CREATE VIEW w AS SELECT last_value AS v FROM s",),
+        "a sequence in a function": ("CREATE FUNCTION n() RETURNS bigint STABLE LANGUAGE sql"
+                                     " AS 'SELECT last_value FROM s'; CREATE VIEW w AS SELECT n() AS v",),
+    }, weights=(0, 1), **NO_CATALOG_CHECKS)
+
+
 def test_a_computed_name_may_be_that_of_a_new_or_temporary_view(cluster):
     def run_case(stage, kind):
         stage.define(COUNTER_TABLE + function("EXECUTE format('TABLE %I', name) INTO r"))
