@@ -346,6 +346,8 @@ WORKLOADS: tuple[Workload, ...] = (
     Pgbench("do", "a DO block with an UPDATE", (), script="do.sql", counted=MANY_COUNTED),
     Pgbench("dynamic-locks", "a function with EXECUTE, while another session holds 5,000 locks", (),
             script="dynamic.sql", held_locks=5000),
+    Pgbench("hidden", "a function with EXECUTE of a text from its argument", (), script="hidden.sql",
+            counted=MANY_COUNTED),
     Pgbench("one-text", "one repeated text, simple protocol, 8 clients", (), script="one-text.sql",
             counted=MANY_COUNTED),
     Pgbench("many-texts", "1,000 distinct texts, simple protocol, 8 clients", (),
@@ -398,7 +400,7 @@ GROUPS = {
     "points": ("simple-1", "simple", "simple-64", "write", "read-write"),
     "texts": ("short-batch", "mixed-batch", "insert-batch", "backslash", "nulls", "long-select", "distinct",
               "savepoint"),
-    "code": ("dynamic", "dynamic-trigger", "do", "dynamic-locks"),
+    "code": ("dynamic", "dynamic-trigger", "do", "dynamic-locks", "hidden"),
     "traces": ("mediawiki", "tryton", "directus", "spring"),
     "light": ("no-clients", "first-use", "databases"),
 }

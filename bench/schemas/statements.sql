@@ -17,4 +17,12 @@ BEGIN
 END$$;
 CREATE TRIGGER t AFTER UPDATE ON logged_items FOR EACH ROW EXECUTE FUNCTION log_dynamic();
 
+-- No analysis can tell what this function runs.
+CREATE FUNCTION get_hidden(query text, k int) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE r text;
+BEGIN
+    EXECUTE query INTO r USING k;
+    RETURN r;
+END$$;
+
 VACUUM ANALYZE items, logged_items, wide_table_1, wide_table_2, wide_table_3, wide_table_4;
