@@ -126,9 +126,8 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
     if (read.reads_system_catalog || catalog->reads_system_catalog)
         return cache_refusal::system_catalog;
     if (catalog->reads_foreign_table) return cache_refusal::foreign_table;
-    const bool has_literal = sql.find_first_of("'$") != std::string_view::npos;
     if (read.tells_moment || read.asks_of_server || catalog->asks_of_server ||
-        catalog->may_answer_otherwise || (has_literal && may_have_relative_time(sql)))
+        catalog->may_answer_otherwise || may_have_time_literal(sql))
         return cache_refusal::changing;
     if (catalog->reads_unlogged_table && !lists_any_table(lists.safe, read, catalog))
         return cache_refusal::unlogged_table;

@@ -372,6 +372,20 @@ def test_explain_route_reports_why_a_read_is_not_cached(cluster):
         assert cache_status(client, "SELECT * FROM item") in ("its result may be cached", "its result is in the cache")
 
 
+def test_a_relative_time_is_not_cached_however_it_is_spelled(cluster):
+    hidden = [r"E'\x6eow'", r"E'\156ow'", r"E'\556ow'", r"e'n\u006fw'", r"E'no\U00000077'", r"E'\u0020n\ow'",
+              r"U&'\006eow'", r"u&'n\+00006fw'", "U&'!006eow' UESCAPE '!'", "'n'\n'ow'", "'no' -- '\n'w'",
+              "E'n'\n'\\x6fw'", "U&'\\00'\n'6eow'"]
+    times = [f"{each}::timestamptz" for each in hidden] + [
+        r"'{n\ow}'::timestamptz[]", """'[n"o"w,)'::tstzrange""", "timestamptz'n'\n'ow'"]
+    with Gate(cluster, **CACHE_SETTINGS) as gate, connect_client(gate) as client:
+        warm_cache(client, "SELECT E'\\x32020-01-01'::timestamptz, 'no'\n'where' FROM item LIMIT 1")
+        for each in times:
+            sql = f"SELECT {each} FROM item LIMIT 1"
+            assert len({client.query(sql).one for _ in range(10)}) == 10, sql
+            assert "depends on the time" in cache_status(client, sql), sql
+
+
 def test_results_are_not_shared_across_roles_or_search_paths(cluster):
     """Each session sends a statement whose result another session has put into the cache."""
     read = "SELECT name, qty FROM item ORDER BY id"
