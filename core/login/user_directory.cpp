@@ -21,6 +21,12 @@ void log_look_up(config::message_level level, std::string_view message, std::str
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
+bool have_same_lookup(const config::settings& one, const config::settings& other)
+{
+    return one.auth_query == other.auth_query && one.auth_query_node == other.auth_query_node &&
+           one.auth_user == other.auth_user && one.auth_dbname == other.auth_dbname;
+}
+
 }  // namespace
 
 user_directory::user_directory(boost::asio::io_context& control, const settings_ptr& settings,
@@ -53,10 +59,11 @@ ha::check_login login_of_directory(const config::settings& settings)
 
 void user_directory::reconfigure(const settings_ptr& settings, bool names_roles)
 {
+    is_channel_outdated_ = is_looking_up_ && have_same_lookup(*settings_, *settings);
     settings_ = settings;
     names_roles_ = names_roles;
     for (auto& [user, known] : known_) known.asked_at = clock::time_point::min();
-    close_channel();
+    if (!is_channel_outdated_) close_channel();
 }
 
 void user_directory::on_view(const ha::cluster_view_ptr& view)
@@ -143,7 +150,10 @@ awaitable<> user_directory::serve()
             // The timer may have expired just as its lookup ended.
             if (!canceled && stall_.expiry() <= clock::now()) on_stall(user);
         });
+        is_looking_up_ = true;
         const auto facts = co_await look_up(user);
+        is_looking_up_ = false;
+        if (std::exchange(is_channel_outdated_, false)) close_channel();
         stall_.expires_at(clock::time_point::max());
         is_stalled_ = false;
         for (const auto& who : std::exchange(served_, {})) who.told(facts);

@@ -59,7 +59,8 @@ public:
 
     void start();
     void on_view(const ha::cluster_view_ptr& view);
-    /// `names_roles`: pool_hba.conf does, so that they are asked for too.
+    /// `names_roles`: pool_hba.conf does, so that they are asked for too. A running lookup
+    /// continues, unless the settings of lookups have changed.
     void reconfigure(const settings_ptr& settings, bool names_roles);
     /// For new connections; null: plain text.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
@@ -120,6 +121,8 @@ private:
     std::array<std::deque<std::string>, 2> questions_;
     std::vector<asker> served_;  // by the running lookup
     bool is_stalled_ = false;
+    bool is_looking_up_ = false;
+    bool is_channel_outdated_ = false;  // by a reload during the running lookup
     clock::time_point reconnect_at_{};
     channel_ptr channel_;  // who talks on it keeps it: a reload may replace it
     runtime::timer wake_;

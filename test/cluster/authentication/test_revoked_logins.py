@@ -247,6 +247,21 @@ def test_logins_use_the_cache_while_auth_query_hangs_or_fails(cluster):
             assert login_sqlstate(gate, "patient", "two") == "28P01"
 
 
+def test_reloads_do_not_interrupt_a_slow_auth_query(cluster):
+    create_roles(cluster, "delayed")
+    query = "SELECT rolname, rolpassword FROM pg_authid, (SELECT count(*) FROM t) n WHERE rolname = $1"
+    with proxy_and_connector(cluster, auth_query=query) as (gate, _), ThreadPoolExecutor() as threads, \
+            cluster.primary.session() as admin:
+        admin.run("BEGIN; LOCK t")
+        login = threads.submit(login_sqlstate, gate, "delayed", "one")
+        cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
+        for _ in range(10):
+            gate.reload()
+        assert cluster.primary.count_backends("wait_event_type = 'Lock'") == 1
+        admin.run("COMMIT")
+        assert login.result() is None
+
+
 def lock_out_in_every_way(cluster, prefix: str, is_direct: bool, **settings) -> None:
     revoke = "REVOKE CONNECT ON DATABASE private FROM {0};"
     grant = "GRANT CONNECT ON DATABASE private TO {0};"
