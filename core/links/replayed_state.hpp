@@ -20,9 +20,10 @@ struct replayable_state {
     prepared_statements prepared;
 
     /// Records a statement that has succeeded, if routing::has_session_effects() holds for it.
-    void completed(const routing::statement_facts& facts, std::string_view text)
+    void completed(const routing::statement_facts& facts, std::string_view text,
+                   const settings_by_name_ptr& read_under)
     {
-        settings.completed(facts, text, true);
+        settings.completed(facts, text, true, read_under);
     }
     /// Adds what may change the result of a query to its key in the query cache.
     template <class Key>

@@ -30,6 +30,14 @@ std::string_view without_outer_comments(std::string_view sql)
     return tokens.has_comment() ? std::string_view{first.begin(), last.end()} : sql;
 }
 
+/// A replay cannot put a detour around a statement that itself changes the lexical settings. The
+/// values of those are plain words, so only comments can depend on them.
+std::string without_dependence(std::string sql)
+{
+    if (depends_on_lexical_settings(sql)) routing::blank_comments(sql);
+    return sql;
+}
+
 /// PostgreSQL still accepts two obsolete names.
 std::string unaliased(const std::string& name)
 {
@@ -40,7 +48,8 @@ std::string unaliased(const std::string& name)
 }  // namespace
 
 void session_settings::completed(const routing::statement_facts& facts, std::string_view text,
-                                 bool in_transaction)
+                                 bool in_transaction,
+                                 const std::optional<settings_by_name_ptr>& read_under)
 {
     switch (facts.kind) {
     case statement_kind::savepoint: note_savepoint(facts.name); return;
@@ -51,13 +60,14 @@ void session_settings::completed(const routing::statement_facts& facts, std::str
     if (facts.change == setting_change::none || routing::is_set_by_select(facts)) return;
     const auto sql =
         facts.is_from_current ? std::nullopt : std::optional{without_outer_comments(text)};
-    note_change(facts.change, unaliased(facts.name), sql, facts.value, in_transaction);
+    note_change(facts.change, unaliased(facts.name), sql, facts.value, in_transaction, read_under);
 }
 
-void session_settings::assigned(const routing::assignment& made)
+void session_settings::assigned(const routing::assignment& made,
+                                const std::optional<settings_by_name_ptr>& read_under)
 {
     const auto count_before = change_count_;
-    note_change(made.change, unaliased(made.name), made.sql, made.date_style, true);
+    note_change(made.change, unaliased(made.name), made.sql, made.date_style, true, read_under);
     if (change_count_ != count_before)
         record_->uncommitted.back().is_call = !affects_parsing(made.name);
 }
@@ -65,7 +75,8 @@ void session_settings::assigned(const routing::assignment& made)
 /// `text` is nullopt if no statement can repeat the change.
 void session_settings::note_change(setting_change kind, const std::string& name,
                                    std::optional<std::string_view> text, std::string_view style,
-                                   bool in_transaction)
+                                   bool in_transaction,
+                                   const std::optional<settings_by_name_ptr>& read_under)
 {
     // Servers report it, and it is brought by what they report.
     if (name == "application_name") return;
@@ -83,10 +94,19 @@ void session_settings::note_change(setting_change kind, const std::string& name,
         return;
     }
     // A local setting is replayed only within its transaction, in order.
-    change made{is_local ? setting_change::set_local : kind, name, std::string{*text},
+    change made{is_local ? setting_change::set_local : kind,
+                name,
+                {.sql = std::string{*text}},
                 is_local ? nullptr : origin_of(name)};
-    if (name == "datestyle" && kind != setting_change::reset)
-        made.sql = complete_date_style(style, statement_now(name), is_local);
+    auto& sql = made.statement.sql;
+    if (name == "datestyle" && kind != setting_change::reset) {
+        sql = complete_date_style(style, statement_now(name).sql, is_local);
+    } else if (kind == setting_change::reset_all || is_lexical_setting(name)) {
+        sql = without_dependence(std::move(sql));
+    } else {
+        made.statement.read_under =
+            with_lexical_settings({}, sql, read_under ? *read_under : text_settings_now());
+    }
     if (in_transaction && kind != setting_change::discard_all) {
         if (kind == setting_change::reset_all || affects_parsing(name))
             text_settings_are_known_ = false;
@@ -152,7 +172,7 @@ void session_settings::forget_earlier(const change& made)
         const auto& each = changes[at - 1];
         if (each.kind == setting_change::none || each.kind == setting_change::reset_all) return;
         if (made.name == "search_path" && each.name == text_search_setting) return;
-        if (made.name == "client_encoding" && !is_ascii_sql(each.sql)) return;
+        if (depends_on(each.statement.sql, made.name)) return;
         if (each.name != made.name) continue;
         const bool is_local = each.kind == setting_change::set_local;
         if (made.kind == setting_change::set_local && !is_local) return;
@@ -207,16 +227,22 @@ std::vector<std::string> session_settings::transaction_statements(std::size_t fr
             follows_call = false;
         }
     };
+    auto lexical = committed_lexical_state();
     for (const auto& each : kept().uncommitted) {
+        follow(lexical, each);
         if (each.kind == setting_change::none || each.number <= from) continue;
         add_commands_before(each.number);
+        const auto& sql = each.statement.sql;
+        const auto detour = lexical.detour_for(each.statement, true);
+        for (const auto& step : detour.before) statements.push_back(step.sql);
         if (!each.is_call)
-            statements.push_back(each.sql);
-        else if (follows_call)
-            statements.back().append(", ").append(routing::as_call(each.name, each.sql));
+            statements.push_back(sql);
+        else if (follows_call && !detour.is_needed())
+            statements.back().append(", ").append(routing::as_call(each.name, sql));
         else
-            statements.push_back("SELECT " + routing::as_call(each.name, each.sql));
-        follows_call = each.is_call;
+            statements.push_back("SELECT " + routing::as_call(each.name, sql));
+        for (const auto& step : detour.after) statements.push_back(step.sql);
+        follows_call = each.is_call && !detour.is_needed();
     }
     add_commands_before(change_count_ + 1);
     return statements;
@@ -224,8 +250,10 @@ std::vector<std::string> session_settings::transaction_statements(std::size_t fr
 
 bool session_settings::transaction_changes_parsing() const
 {
-    return std::ranges::any_of(kept().uncommitted, [](const change& each) {
-        return each.kind == setting_change::reset_all || affects_parsing(each.name);
+    const auto lexical = committed_lexical_state();
+    return std::ranges::any_of(kept().uncommitted, [&lexical](const change& each) {
+        return each.kind == setting_change::reset_all || affects_parsing(each.name) ||
+               lexical.detour_for(each.statement).is_needed();
     });
 }
 
@@ -311,21 +339,21 @@ void session_settings::apply(const change& what)
     case setting_change::reset_all: {
         // RESET ALL leaves the role and the session user alone.
         std::erase_if(entries, [](const auto& each) { return !is_identity_setting(each.first); });
-        entries["reset all"] = {version_, what.sql, true, {}};
+        entries["reset all"] = {version_, what.statement, true, {}};
         return;
     }
     case setting_change::set:
     case setting_change::reset:
-        // What was set under another encoding would be read as something else.
+        // In another encoding, the same setting would have another name.
         if (what.name == "client_encoding" && std::ranges::any_of(entries, [](const auto& each) {
-                return !is_ascii_sql(each.second.sql);
+                return !is_ascii_sql(each.first) && !each.first.starts_with(characteristics);
             }))
             is_certain_ = false;
         // SET SESSION AUTHORIZATION also resets the role.
         if (what.name == "session_authorization") entries.erase("role");
         // Each SET SESSION CHARACTERISTICS names some of them only: all are kept.
-        entries[what.name == characteristics ? what.name + ' ' + what.sql : what.name] = {
-            version_, what.sql, what.kind == setting_change::reset, what.from};
+        entries[what.name == characteristics ? what.name + ' ' + what.statement.sql : what.name] = {
+            version_, what.statement, what.kind == setting_change::reset, what.from};
         if (entries.size() > entry_count_max) is_certain_ = false;
         return;
     }
@@ -335,33 +363,58 @@ std::vector<std::string> session_settings::give_up(std::string_view sql)
 {
     std::vector<std::string> lost;
     for (const auto& [name, each] : kept().entries) {
-        if (each.sql == sql && is_identity_setting(name)) return {};
+        if (each.statement.sql == sql && is_identity_setting(name)) return {};
         const bool is_made_there =
-            each.from && (each.from->session_user == sql || each.from->role == sql);
-        if (each.sql == sql || is_made_there) lost.push_back(name);
+            each.from && (each.from->session_user.sql == sql || each.from->role.sql == sql);
+        if (each.statement.sql == sql || is_made_there) lost.push_back(name);
     }
-    for (const auto& name : lost)
-        apply(
-            {setting_change::reset, name, reset_statement_of(name), kept().entries.at(name).from});
+    for (const auto& name : lost) {
+        const auto& known = kept().entries.at(name);
+        const auto reset = reset_statement_of(name);
+        apply({setting_change::reset,
+               name,
+               {reset, with_lexical_settings({}, reset, known.statement.read_under)},
+               known.from});
+    }
     return lost;
 }
 
 void session_settings::forget_identity()
 {
-    apply({setting_change::reset, "session_authorization", "RESET SESSION AUTHORIZATION", {}});
+    apply({setting_change::reset, "session_authorization", {"RESET SESSION AUTHORIZATION"}, {}});
 }
 
-std::string session_settings::statement_now(const std::string& name) const
+recorded_statement session_settings::statement_now(const std::string& name) const
 {
-    std::string sql;
+    const recorded_statement* last = nullptr;
     const auto found = kept().entries.find(name);
-    if (found != kept().entries.end() && !found->second.is_reset) sql = found->second.sql;
+    if (found != kept().entries.end() && !found->second.is_reset) last = &found->second.statement;
     for (const auto& each : kept().uncommitted) {
-        if (each.kind == setting_change::reset_all && !is_identity_setting(name)) sql.clear();
-        if (name == "role" && each.name == "session_authorization") sql.clear();
-        if (each.name == name) sql = each.kind == setting_change::reset ? "" : each.sql;
+        if (each.kind == setting_change::reset_all && !is_identity_setting(name)) last = nullptr;
+        if (name == "role" && each.name == "session_authorization") last = nullptr;
+        if (each.name == name)
+            last = each.kind == setting_change::reset ? nullptr : &each.statement;
     }
-    return sql;
+    return last != nullptr ? *last : recorded_statement{};
+}
+
+lexical_state session_settings::committed_lexical_state() const
+{
+    lexical_state state;
+    for (const auto& [name, each] : kept().entries) {
+        if (!each.is_reset) state.follow(name, each.statement.sql);
+    }
+    return state;
+}
+
+void session_settings::follow(lexical_state& state, const change& what)
+{
+    if (what.kind == setting_change::reset_all)
+        state.reset_all();
+    else if (what.kind == setting_change::reset)
+        state.follow(what.name, {});
+    else if (what.kind != setting_change::none)
+        state.follow(what.name, what.statement.sql);
 }
 
 bool session_settings::moves_names(const change& what)
@@ -373,8 +426,11 @@ bool session_settings::moves_names(const change& what)
 void session_settings::adopt(const found_setting& found)
 {
     const bool is_reset = found.sql.empty();
-    apply({is_reset ? setting_change::reset : setting_change::set, found.name,
-           is_reset ? reset_statement_of(found.name) : found.sql, origin_of(found.name)});
+    const auto sql = is_reset ? reset_statement_of(found.name) : found.sql;
+    apply({is_reset ? setting_change::reset : setting_change::set,
+           found.name,
+           {sql, with_lexical_settings({}, sql, text_settings_now())},
+           origin_of(found.name)});
 }
 
 void session_settings::observe_namespace(std::vector<std::string> statements)
@@ -392,8 +448,15 @@ void session_settings::observe_namespace(std::vector<std::string> statements)
 void session_settings::follow_observed(const change& what)
 {
     const std::string name = what.kind == setting_change::reset_all ? "reset all" : what.name;
+    // The lexical settings within this list are not known, so it can have no detours.
+    const auto is_misread = [&name](const setting& each) {
+        return !each.name.empty() && depends_on(each.sql, name);
+    };
+    if (std::ranges::any_of(record_->observed, is_misread) ||
+        committed_lexical_state().detour_for(what.statement).is_needed())
+        is_certain_ = false;
     std::erase_if(record_->observed, [&name](const setting& each) { return each.name == name; });
-    record_->observed.push_back({name, what.sql});
+    record_->observed.push_back({name, what.statement.sql});
 }
 
 }  // namespace pgtorii::core

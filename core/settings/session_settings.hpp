@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/settings/keepalive_interval.hpp"
+#include "core/settings/lexical_settings.hpp"
 #include "core/settings/settings_check.hpp"
 #include "routing/catalog/catalog_namespace.hpp"
 #include "routing/sql/statement_facts.hpp"
@@ -28,11 +29,13 @@ namespace pgtorii::core {
 class session_settings {
 public:
     /// A server has completed this statement. `text`: the statement as sent. `in_transaction`:
-    /// inside an explicit one.
+    /// inside an explicit one. `read_under`: text_settings_now() when the server received the text;
+    /// nullopt if they have not changed since.
     void completed(const routing::statement_facts& facts, std::string_view text,
-                   bool in_transaction);
+                   bool in_transaction, const std::optional<settings_by_name_ptr>& read_under = {});
     /// A server has completed this call of set_config().
-    void assigned(const routing::assignment& made);
+    void assigned(const routing::assignment& made,
+                  const std::optional<settings_by_name_ptr>& read_under = {});
     void committed()
     {
         if (record_ || is_overfull_ || has_savepoint_ || change_count_ != 0) apply_uncommitted();
@@ -65,8 +68,9 @@ public:
     /// What a link that stands at `version` lacks, in order; to be run as simple queries. Only for
     /// a record that `is_in_order`.
     std::vector<std::string> statements_after(std::uint64_t version) const;
-    /// Each setting may be made again where the ones before it lead: under the search_path and as
-    /// the user under which the client has made it. Else only link_settings() tells the way.
+    /// Each setting may be made again where the ones before it lead: under the search_path, the
+    /// lexical settings and the user under which the client has made it. Else only link_settings()
+    /// tells the way.
     bool is_in_order();
     /// Servers refuse this statement of link_settings(). What it sets, or what is set where it
     /// leads to, is at its default from now on: returns the names. None if it makes the session who
@@ -85,11 +89,7 @@ public:
     /// in the order in which they are to be made. A name stands there more than once if the setting
     /// was changed after another one had been made under it. Null: as after its start-up. The
     /// record must be certain and without uncommitted changes.
-    struct setting {
-        std::string name;
-        std::string sql;
-        bool operator==(const setting&) const = default;
-    };
+    using setting = setting_statement;
     using link_settings_ptr = std::shared_ptr<const std::vector<setting>>;
     const link_settings_ptr& link_settings();
     template <class Settings>
@@ -127,15 +127,18 @@ public:
     /// The settings by which a server reads a statement's text when it parses it
     /// (DateStyle in '1/2/2020'::date, ...), name and statement; null: all as at start-up. Equal
     /// settings may be different objects.
-    using text_settings = std::map<std::string, std::string>;
-    using text_settings_ptr = std::shared_ptr<const text_settings>;
+    using text_settings = settings_by_name;
+    using text_settings_ptr = settings_by_name_ptr;
     const text_settings_ptr& text_settings_now();
+    /// The same in a failed transaction, where the server has already undone the changes since the
+    /// last savepoint.
+    text_settings_ptr text_settings_after_error() const;
     /// The statement that has set it; empty: as at start-up.
     std::string search_path_now() const
     {
-        return record_ ? statement_now("search_path") : std::string{};
+        return record_ ? statement_now("search_path").sql : std::string{};
     }
-    std::string role_now() const { return statement_now("role"); }
+    std::string role_now() const { return statement_now("role").sql; }
     /// What brings a link from one state of them to another: for good, or until the end of the
     /// transaction, when they show again what was set for longer.
     enum class reach : std::uint8_t { session, transaction };
@@ -146,15 +149,15 @@ public:
 private:
     /// Where a setting was accepted: the statements that had led there; empty: as at start-up.
     struct origin {
-        std::string session_user;
-        std::string role;
-        std::string search_path;
+        recorded_statement session_user{};
+        recorded_statement role{};
+        recorded_statement search_path{};
         bool operator==(const origin&) const = default;
     };
     using origin_ptr = std::shared_ptr<const origin>;
     struct entry {
         std::uint64_t version;
-        std::string sql;
+        recorded_statement statement;
         bool is_reset;          // to what a fresh link has
         origin_ptr from;        // null: it may be made anywhere
         bool is_bound = false;  // see bind_role()
@@ -162,7 +165,7 @@ private:
     struct change {
         routing::setting_change kind;
         std::string name;
-        std::string sql;
+        recorded_statement statement;
         origin_ptr from;
         std::size_t number = 0;  // in its transaction
         std::size_t times = 1;   // of a savepoint that was set again at once
@@ -178,15 +181,18 @@ private:
     };
     const record& kept() const;
     bool record_has_uncommitted() const;
-    std::string statement_now(const std::string& name) const;
+    recorded_statement statement_now(const std::string& name) const;
     origin_ptr origin_of(std::string_view name) const;
-    static void go(std::vector<setting>& way, origin& at, const origin& to);
+    class replay_script;
+    text_settings_ptr text_settings_after(std::size_t change_count) const;
+    lexical_state committed_lexical_state() const;
+    static void follow(lexical_state& state, const change& what);
     record& changeable();
     static bool moves_names(const change& what);
     void follow_observed(const change& what);
     void note_change(routing::setting_change kind, const std::string& name,
                      std::optional<std::string_view> text, std::string_view style,
-                     bool in_transaction);
+                     bool in_transaction, const std::optional<settings_by_name_ptr>& read_under);
     void note_savepoint(const std::string& name);
     void note_uncommitted(change&& made);
     void forget_earlier(const change& made);

@@ -83,6 +83,9 @@ std::vector<found_setting> settings_between(std::string_view expected, std::stri
         if (existing == before.values.end() || existing->second != value)
             changes.push_back({name, statement_to_set(name, value)});
     }
+    // The server has sent all values in the new encoding.
+    std::ranges::stable_partition(
+        changes, [](const found_setting& each) { return each.name == "client_encoding"; });
     const bool is_other_user = after.session_user != before.session_user;
     if (is_other_user) {
         changes.push_back({"session_authorization",

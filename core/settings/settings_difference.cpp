@@ -3,7 +3,6 @@
 #include "core/settings/session_settings.hpp"
 
 #include "core/settings/setting_kinds.hpp"
-#include "routing/sql/lexer.hpp"
 
 #include <algorithm>
 #include <optional>
@@ -52,28 +51,17 @@ std::vector<std::string_view> statements_where(setting_list settings,
     return statements;
 }
 
-/// Returns true if the statement has a backslash outside its comments. PHP applications put class
-/// names with backslashes there.
-bool has_backslash(std::string_view sql)
-{
-    if (!sql.contains('\\')) return false;
-    routing::lexer tokens{sql};
-    for (auto each = tokens.next(); each.kind != routing::token_kind::end; each = tokens.next()) {
-        if (each.text.contains('\\')) return true;
-    }
-    return false;
-}
-
 /// Returns true if each statement alone determines the value of its setting, whatever the encoding
 /// and escape rules. The name "*" stands for unknown settings.
 bool are_values_evident(setting_list settings)
 {
-    const bool has_encoding = has_setting(settings, "client_encoding");
-    const bool has_escapes = has_setting(settings, "standard_conforming_strings");
-    return std::ranges::none_of(settings, [&](const recorded_setting& each) {
-        return each.name == "*" || (has_encoding && !is_ascii_sql(each.sql)) ||
-               (has_escapes && has_backslash(each.sql));
-    });
+    const auto changes_any = [settings](const recorded_setting& changed) {
+        return is_lexical_setting(changed.name) &&
+               std::ranges::any_of(settings, [&changed](const recorded_setting& each) {
+                   return depends_on(each.sql, changed.name);
+               });
+    };
+    return !has_setting(settings, "*") && std::ranges::none_of(settings, changes_any);
 }
 
 /// Returns true if the setting can be set and reset regardless of all others but the role.

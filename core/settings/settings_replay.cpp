@@ -2,14 +2,13 @@
 
 #include "core/settings/session_settings.hpp"
 
-#include "core/base/ascii.hpp"
 #include "core/settings/setting_kinds.hpp"
 #include "routing/sql/builtin_names.hpp"
-#include "routing/sql/lexer.hpp"
 #include "routing/sql/set_config.hpp"
 #include "routing/sql/text_outline.hpp"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 namespace pgtorii::core {
@@ -19,24 +18,69 @@ using routing::setting_change;
 
 namespace {
 
-/// Rewrites SET [SESSION | LOCAL] as SET LOCAL.
-std::string as_local(std::string_view set)
+/// Appends `statement`, with a detour if it would read differently under `lexical`.
+void append_as_read(std::vector<std::string>& statements, const lexical_state& lexical,
+                    const recorded_statement& statement)
 {
-    routing::lexer tokens{set};
-    auto rest = set;
-    const auto skip = [&rest](const routing::token& word) {
-        rest.remove_prefix(static_cast<std::size_t>(word.text.end() - rest.begin()));
-    };
-    skip(tokens.next());
-    const auto second = tokens.next();
-    if (equals_ignoring_case(second.text, "session") ||
-        equals_ignoring_case(second.text, "local")) {
-        skip(second);
-    }
-    return "SET LOCAL" + std::string{rest};
+    const auto detour = lexical.detour_for(statement);
+    for (const auto& step : detour.before) statements.push_back(step.sql);
+    statements.push_back(statement.sql);
+    for (const auto& step : detour.after) statements.push_back(step.sql);
+}
+
+recorded_statement without_local(const recorded_statement& set)
+{
+    return {as_session_level(set.sql), set.read_under};
 }
 
 }  // namespace
+
+/// Collects the statements of link_settings(), and follows the state to which they lead.
+class session_settings::replay_script {
+public:
+    const origin& position() const { return at_; }
+    const std::vector<setting>& steps() const { return steps_; }
+    std::vector<setting> take_steps() { return std::move(steps_); }
+    bool needs_detour(const recorded_statement& statement) const
+    {
+        return lexical_.detour_for(statement).is_needed();
+    }
+
+    void add(const std::string& name, const recorded_statement& statement)
+    {
+        const auto detour = lexical_.detour_for(statement);
+        steps_.insert(steps_.end(), detour.before.begin(), detour.before.end());
+        steps_.push_back({name, statement.sql});
+        steps_.insert(steps_.end(), detour.after.begin(), detour.after.end());
+        lexical_.follow(name, statement.sql);
+    }
+
+    /// Adds the statements that change the user, role and search_path to those of `to`.
+    void go_to(const origin& to)
+    {
+        // SET SESSION AUTHORIZATION also resets the role.
+        if (switch_to("session_authorization", at_.session_user, to.session_user,
+                      "RESET SESSION AUTHORIZATION")) {
+            at_.role = {};
+        }
+        switch_to("role", at_.role, to.role, "RESET ROLE");
+        switch_to("search_path", at_.search_path, to.search_path, "RESET search_path");
+    }
+
+private:
+    bool switch_to(const std::string& name, recorded_statement& existing,
+                   const recorded_statement& wanted, const char* reset)
+    {
+        if (existing == wanted) return false;
+        existing = wanted;
+        add(name, wanted.sql.empty() ? recorded_statement{reset} : wanted);
+        return true;
+    }
+
+    std::vector<setting> steps_;
+    origin at_;
+    lexical_state lexical_;
+};
 
 std::vector<std::string> session_settings::statements_after(std::uint64_t version) const
 {
@@ -47,7 +91,7 @@ std::vector<std::string> session_settings::statements_after(std::uint64_t versio
     std::ranges::sort(missing, {}, [](const entry* each) { return each->version; });
     std::vector<std::string> statements;
     if (discarded_at_ > version) statements.emplace_back("DISCARD ALL");
-    for (const auto* each : missing) statements.push_back(each->sql);
+    for (const auto* each : missing) statements.push_back(each->statement.sql);
     return statements;
 }
 
@@ -55,14 +99,18 @@ std::vector<std::string> session_settings::recorded_namespace(omitted_setting om
 {
     // Collect the settings that affect name lookup. A RESET needs no statement: a new connection
     // has the default, and the earlier SET is no longer recorded.
-    std::vector<const entry*> deciding;
+    std::vector<std::pair<const std::string*, const entry*>> deciding;
     for (const auto& [name, each] : kept().entries) {
         if (routing::is_namespace_setting(name) && !each.is_reset && omitted != name)
-            deciding.push_back(&each);
+            deciding.emplace_back(&name, &each);
     }
-    std::ranges::sort(deciding, {}, [](const entry* each) { return each->version; });
+    std::ranges::sort(deciding, {}, [](const auto& each) { return each.second->version; });
     std::vector<std::string> statements;
-    for (const auto* each : deciding) statements.push_back(each->sql);
+    lexical_state lexical;
+    for (const auto& [name, each] : deciding) {
+        append_as_read(statements, lexical, each->statement);
+        lexical.follow(*name, each->statement.sql);
+    }
     return statements;
 }
 
@@ -73,9 +121,14 @@ std::vector<std::string> session_settings::namespace_statements(omitted_setting 
     for (const auto& each : kept().observed) {
         if (omitted != each.name) statements.push_back(each.sql);
     }
+    lexical_state lexical;
+    if (const auto encoding = kept().entries.find("client_encoding");
+        encoding != kept().entries.end() && !encoding->second.is_reset)
+        lexical.follow(encoding->first, encoding->second.statement.sql);
     for (const auto& each : kept().uncommitted) {
-        if (moves_names(each) && omitted != each.name)
-            statements.push_back(as_session_level(each.sql));
+        if (!moves_names(each) || omitted == each.name) continue;
+        append_as_read(statements, lexical, without_local(each.statement));
+        follow(lexical, each);
     }
     return statements;
 }
@@ -85,31 +138,13 @@ std::vector<std::string> session_settings::namespace_statements(omitted_setting 
 session_settings::origin_ptr session_settings::origin_of(std::string_view name) const
 {
     if (std::ranges::binary_search(unprivileged_settings, name)) return nullptr;
-    const auto path = name == text_search_setting ? statement_now("search_path") : std::string{};
-    origin here{.session_user = as_session_level(statement_now("session_authorization")),
-                .role = as_session_level(statement_now("role")),
-                .search_path = as_session_level(path)};
+    const auto path =
+        name == text_search_setting ? statement_now("search_path") : recorded_statement{};
+    origin here{.session_user = without_local(statement_now("session_authorization")),
+                .role = without_local(statement_now("role")),
+                .search_path = without_local(path)};
     static const auto start = std::make_shared<const origin>();
     return here == *start ? start : std::make_shared<const origin>(std::move(here));
-}
-
-/// Appends the statements that change the user, role and search_path from `at` to `to`.
-void session_settings::go(std::vector<setting>& steps, origin& at, const origin& to)
-{
-    const auto switch_to = [&steps](std::string name, std::string& existing,
-                                    const std::string& wanted, std::string_view reset) {
-        if (existing == wanted) return false;
-        existing = wanted;
-        steps.push_back({std::move(name), wanted.empty() ? std::string{reset} : wanted});
-        return true;
-    };
-    // SET SESSION AUTHORIZATION also resets the role.
-    if (switch_to("session_authorization", at.session_user, to.session_user,
-                  "RESET SESSION AUTHORIZATION")) {
-        at.role.clear();
-    }
-    switch_to("role", at.role, to.role, "RESET ROLE");
-    switch_to("search_path", at.search_path, to.search_path, "RESET search_path");
 }
 
 const session_settings::link_settings_ptr& session_settings::link_settings()
@@ -121,40 +156,49 @@ const session_settings::link_settings_ptr& session_settings::link_settings()
     std::vector<std::pair<const std::string*, const entry*>> found;
     for (const auto& [name, each] : kept().entries) found.emplace_back(&name, &each);
     std::ranges::sort(found, {}, [](const auto& each) { return each.second->version; });
-    auto made = std::make_shared<std::vector<setting>>();
-    origin at;
+    replay_script script;
     origin last;  // the result of applying the entries so far in order
+    bool has_dependent = false;
     for (const auto& [name, each] : found) {
-        const std::string sql = each->is_reset ? "" : each->sql;
+        // A connection that is partly up to date may still have a lexical setting that a later
+        // entry has replaced.
+        const bool is_lexical = is_lexical_setting(*name) || *name == "reset all";
+        if ((is_lexical && has_dependent) || script.needs_detour(each->statement))
+            is_in_order_ = false;
+        has_dependent = has_dependent || depends_on_lexical_settings(each->statement.sql);
+
+        const auto statement = each->is_reset ? recorded_statement{} : each->statement;
         if (*name == "session_authorization") {
-            last = {.session_user = sql, .role = {}, .search_path = last.search_path};
-            go(*made, at, last);
+            last = {.session_user = statement, .role = {}, .search_path = last.search_path};
+            script.go_to(last);
         } else if (*name == "role") {
-            last.role = sql;
-            go(*made, at, last);
+            last.role = statement;
+            script.go_to(last);
         } else if (*name == "search_path") {
-            last.search_path = sql;
-            go(*made, at, last);
+            last.search_path = statement;
+            script.go_to(last);
         } else {
             // SET SESSION CHARACTERISTICS also sets default_transaction_*, so a later RESET of such
             // a setting must be replayed.
             const bool ends_characteristics =
                 each->is_reset && name->starts_with("default_transaction_") &&
-                std::ranges::any_of(*made, [](const setting& earlier) {
+                std::ranges::any_of(script.steps(), [](const setting& earlier) {
                     return earlier.name.starts_with(characteristics);
                 });
-            if (ends_characteristics) made->push_back({*name, each->sql});
+            if (ends_characteristics) script.add(*name, each->statement);
             if (each->from) {
                 auto wanted = *each->from;
-                if (*name != text_search_setting) wanted.search_path = at.search_path;
+                if (*name != text_search_setting)
+                    wanted.search_path = script.position().search_path;
                 is_in_order_ = is_in_order_ && wanted == last;
-                if (!each->is_reset) go(*made, at, wanted);
+                if (!each->is_reset) script.go_to(wanted);
             }
-            if (!each->is_reset) made->push_back({*name, sql});
+            if (!each->is_reset) script.add(*name, statement);
         }
     }
-    go(*made, at, last);
-    if (!made->empty()) link_settings_ = std::move(made);
+    script.go_to(last);
+    if (!script.steps().empty())
+        link_settings_ = std::make_shared<const std::vector<setting>>(script.take_steps());
     return link_settings_;
 }
 
@@ -179,21 +223,35 @@ bool session_settings::is_in_order()
 
 const session_settings::text_settings_ptr& session_settings::text_settings_now()
 {
-    if (std::exchange(text_settings_are_known_, true)) return text_settings_;
+    if (!std::exchange(text_settings_are_known_, true))
+        text_settings_ = text_settings_after(kept().uncommitted.size());
+    return text_settings_;
+}
+
+session_settings::text_settings_ptr session_settings::text_settings_after_error() const
+{
+    const auto& changes = kept().uncommitted;
+    const auto undone = std::ranges::find_last(changes, setting_change::none, &change::kind);
+    return text_settings_after(undone.empty() ? 0 : changes.size() - undone.size());
+}
+
+/// Counts only the first `change_count` changes of the transaction.
+session_settings::text_settings_ptr
+session_settings::text_settings_after(std::size_t change_count) const
+{
     text_settings found;
     for (const auto& [name, each] : kept().entries) {
-        if (affects_parsing(name) && !each.is_reset) found.emplace(name, each.sql);
+        if (affects_parsing(name) && !each.is_reset) found.emplace(name, each.statement.sql);
     }
-    for (const auto& each : kept().uncommitted) {
+    for (const auto& each : std::span{kept().uncommitted}.first(change_count)) {
         if (each.kind == setting_change::reset_all) found.clear();
         if (!affects_parsing(each.name)) continue;
         if (each.kind == setting_change::reset)
             found.erase(each.name);
         else
-            found.insert_or_assign(each.name, each.sql);
+            found.insert_or_assign(each.name, each.statement.sql);
     }
-    text_settings_ = found.empty() ? nullptr : std::make_shared<text_settings>(std::move(found));
-    return text_settings_;
+    return found.empty() ? nullptr : std::make_shared<text_settings>(std::move(found));
 }
 
 std::vector<std::string> session_settings::statements_between(const text_settings_ptr& from,

@@ -289,9 +289,7 @@ std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
     all.reserve(calls.size());
     for (const auto& call : calls) {
         auto parsed = assignment_of(call, parameters);
-        // Give up if client_encoding is set with other settings, whose values would be replayed in
-        // the wrong encoding.
-        if (!parsed || (calls.size() > 1 && parsed->name == "client_encoding")) return {};
+        if (!parsed) return {};
         all.push_back(*std::move(parsed));
     }
     return all;

@@ -112,8 +112,7 @@ bool read_single_statement(session_state& session, std::size_t length,
         item.names_portal = header.type != 'P' && !is_end;
         if (!is_end) item.statement = bound ? bound : matcher.statement();
         if (header.type == 'B' && item.facts()->first().calls_set_config) {
-            bound =
-                bind_settings(*item.statement, body, session.client.text_rules.ascii_safe_encoding);
+            bound = bind_settings(session, *item.statement, body);
             item.make_extra().bound = bound;
         }
         at += total;

@@ -116,8 +116,7 @@ void decode_message(session_state& session, protocol::frame_header header, std::
             if (!item.statement)
                 item.make_extra().unknown_name = significant_part(bind->statement);
             else if (item.facts() && item.facts()->first().calls_set_config)
-                item.make_extra().bound = bind_settings(
-                    *item.statement, body, session.client.text_rules.ascii_safe_encoding);
+                item.make_extra().bound = bind_settings(session, *item.statement, body);
             else if (item.facts() && item.facts()->uses_process_ids)
                 session.ids().look_up_for_bind(item, body);
         }
@@ -274,9 +273,15 @@ const std::string& required_statement_name(const request_message& item)
     return item.type == 'P' ? item.extra().conflict->name : item.statement->link_name();
 }
 
-prepared_ptr bind_settings(const prepared_statement& statement, std::span<const std::byte> bind,
-                           bool is_ascii_safe_encoding)
+prepared_ptr bind_settings(session_state& session, const prepared_statement& statement,
+                           std::span<const std::byte> bind)
 {
+    // In SJIS and similar encodings, a byte of a character may look like a backslash. The values of
+    // a statement are recorded with one encoding, so its text must not need another one.
+    const auto& current = session.record.settings.text_settings_now();
+    const bool accepts_non_ascii =
+        session.client.text_rules.ascii_safe_encoding &&
+        with_lexical_settings(current, statement.text, statement.text_settings) == current;
     const auto& facts = *statement.facts;
     const auto& types = statement.declared_types;
     const auto parameters = protocol::read_bind_parameters(bind);
@@ -286,8 +291,7 @@ prepared_ptr bind_settings(const prepared_statement& statement, std::span<const 
     for (const auto& each : parameters) {
         const auto type = values.size() < types.size() ? types[values.size()] : 0;
         values.push_back({.bytes = each.bytes, .is_binary = each.is_binary, .type = type});
-        // In SJIS and similar encodings, a byte of a character may look like a backslash.
-        can_quote = can_quote && (is_ascii_safe_encoding ||
+        can_quote = can_quote && (accepts_non_ascii ||
                                   std::ranges::none_of(each.bytes.value_or(""), routing::is_high));
     }
 

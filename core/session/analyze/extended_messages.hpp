@@ -41,8 +41,8 @@ const std::string& required_statement_name(const request_message& item);
 
 /// Returns a copy of the statement that is specialized for this Bind, if the parameters reveal more
 /// about its set_config() calls than the text does. Otherwise returns null.
-prepared_ptr bind_settings(const prepared_statement& statement, std::span<const std::byte> bind,
-                           bool is_ascii_safe_encoding);
+prepared_ptr bind_settings(session_state& session, const prepared_statement& statement,
+                           std::span<const std::byte> bind);
 
 // Learns the parameter types that the server infers for statements, from the Describe that follows
 // their Parse.

@@ -102,7 +102,9 @@ prepared_ptr as_parsed_now(const client& client, session_record& record, prepare
     if (!known->is_read_anew(search_path)) return known;
     auto statement = std::make_shared<prepared_statement>(*known);
     statement->is_unread = statement->may_be_misread = false;
-    statement->text_settings = record.settings.text_settings_now();
+    // The server evaluates the literals again, but keeps the tokens.
+    statement->text_settings = with_lexical_settings(record.settings.text_settings_now(),
+                                                     known->text, known->text_settings);
     statement->search_path = std::move(search_path);
     if (known->shared_name.empty()) return statement;
     // The statement under the old shared name may have been parsed with other settings.
@@ -228,7 +230,8 @@ void close_locally(session_state& session, const request_message& item)
 }
 
 void note_prepared(const client& client, session_record& record, server_connection& server,
-                   const std::string& name, std::string_view text)
+                   const std::string& name, std::string_view text,
+                   const settings_by_name_ptr& read_under)
 {
     auto statement = std::make_shared<prepared_statement>();
     statement->id = client.worker.statement_ids.next();
@@ -237,7 +240,8 @@ void note_prepared(const client& client, session_record& record, server_connecti
     statement->is_sql = true;
     statement->infers_types = read_prepare_command(text).infers_types;
     statement->facts = client.worker.facts.find_or_analyze(text, client.text_rules);
-    statement->text_settings = record.settings.text_settings_now();
+    statement->text_settings =
+        with_lexical_settings(record.settings.text_settings_now(), text, read_under);
     statement->search_path = record.settings.search_path_now();
     server.statements[name] = {statement->id, 0};
     record.prepared.add_undescribed(std::move(statement));

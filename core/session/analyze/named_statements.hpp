@@ -52,9 +52,10 @@ void note_text_setting_changed(session_record& record, const checkout& checkout)
 void close_everywhere(const checkout& checkout, const std::string& name);
 /// Applies a Close, and appends CloseComplete to the messages being built for the client.
 void close_locally(session_state& session, const request_message& item);
-/// Records that a server has run PREPARE.
+/// Records that a server has run PREPARE, whose `text` it has read under the settings `read_under`.
 void note_prepared(const client& client, session_record& record, server_connection& server,
-                   const std::string& name, std::string_view text);
+                   const std::string& name, std::string_view text,
+                   const settings_by_name_ptr& read_under);
 /// Records that a server has closed a statement of the client.
 void note_closed(session_record& record, const checkout& checkout,
                  const prepared_statement& closed);

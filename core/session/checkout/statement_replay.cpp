@@ -43,23 +43,16 @@ bool depends_on_transaction_state(statement_kind kind)
            kind == set_constraints || kind == lock || kind == prepare_transaction;
 }
 
-/// Returns true if the statement's text has the same tokens under `current` as when it was
-/// prepared.
-bool has_same_tokens(const prepared_statement& statement,
-                     const session_settings::text_settings_ptr& current)
+/// Returns true if a replay must evaluate the statement's literals under its original settings.
+bool keeps_literals(const session_record& record, const prepared_statement& statement)
 {
-    const auto is_unchanged = [&](const char* name) {
-        const auto value_in = [name](const session_settings::text_settings_ptr& settings) {
-            return settings && settings->contains(name) ? settings->at(name) : std::string{};
-        };
-        return value_in(statement.text_settings) == value_in(current);
-    };
-    const bool may_have_escapes =
-        statement.facts->first().kind == statement_kind::prepare_transaction &&
-        statement.text.find_first_of("\\&") != std::string::npos;
-    return (is_ascii_sql(statement.text) || is_unchanged("client_encoding")) &&
-           (!may_have_escapes ||
-            (is_unchanged("standard_conforming_strings") && is_unchanged("backslash_quote")));
+    if (statement.facts && !statement.facts->is_multi()) {
+        const auto& facts = statement.facts->first();
+        if (may_need_own_request(facts) || depends_on_transaction_state(facts.kind)) return false;
+    }
+    // After a change of search_path, PostgreSQL would evaluate them again under the current
+    // settings.
+    return statement.search_path == record.settings.search_path_now();
 }
 
 /// Returns a placeholder that occupies a statement's name, so that the server can reject a
@@ -297,21 +290,15 @@ settings_switch settings_switch_for(session_record& record, const transaction& t
                                     const prepared_statement& wanted)
 {
     const auto& current = record.settings.text_settings_now();
-    if (wanted.facts && !wanted.facts->is_multi()) {
-        const auto& facts = wanted.facts->first();
-        if (may_need_own_request(facts) ||
-            (depends_on_transaction_state(facts.kind) && has_same_tokens(wanted, current)))
-            return {};
-    }
-    // After a change of search_path, PostgreSQL would parse the text again under the current
-    // settings.
-    if (wanted.search_path != record.settings.search_path_now()) return {};
+    const auto needed = keeps_literals(record, wanted)
+                            ? wanted.text_settings
+                            : with_lexical_settings(current, wanted.text, wanted.text_settings);
     if (!routing::is_unlikely(server.residue.uncertainty()))
-        return switch_with_saved_values(current, wanted.text_settings, transaction.status() != 'I');
+        return switch_with_saved_values(current, needed, transaction.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
-    return {.apply = session_settings::statements_between(current, wanted.text_settings, until),
-            .restore = session_settings::statements_between(wanted.text_settings, current, until)};
+    return {.apply = session_settings::statements_between(current, needed, until),
+            .restore = session_settings::statements_between(needed, current, until)};
 }
 
 void add_preparation(internal_messages& out, const prepared_statement& wanted,

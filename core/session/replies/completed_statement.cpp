@@ -119,19 +119,20 @@ void end_on_standbys(worker_context& worker, const checkout& checkout,
 
 }  // namespace
 
-void apply_assignments(session_state& session, std::span<const routing::assignment> assignments)
+void apply_assignments(session_state& session, std::span<const routing::assignment> assignments,
+                       const settings_by_name_ptr& read_under)
 {
     auto& record = session.record;
     record.custom_names.add(assignments, session.client.identity());
     for (const auto& each : assignments) {
         note_setting(session, each.change, each.name);
-        record.settings.assigned(each);
+        record.settings.assigned(each, read_under);
     }
 }
 
 void apply_effects(session_state& session, server_connection& server,
                    const routing::statement_facts& facts, std::string_view text,
-                   std::string_view tag)
+                   const settings_by_name_ptr& read_under, std::string_view tag)
 {
     auto& work = session.work();
     auto& record = session.record;
@@ -167,7 +168,8 @@ void apply_effects(session_state& session, server_connection& server,
     case statement_kind::prepare:
         // A Bind and Execute of the prepared statement have the same analysis, but another command
         // tag.
-        if (tag == "PREPARE") note_prepared(session.client, record, server, facts.name, text);
+        if (tag == "PREPARE")
+            note_prepared(session.client, record, server, facts.name, text, read_under);
         break;
     case statement_kind::execute:
         if (const auto run = record.prepared.find(facts.name); run && run->is_sql)
@@ -219,7 +221,7 @@ void apply_effects(session_state& session, server_connection& server,
     pin_for_unparsed_text(session, server, facts);
     if (facts.change != routing::setting_change::none)
         note_setting(session, facts.change, facts.name);
-    record.completed(facts, text);
+    record.completed(facts, text, read_under);
     if (routing::is_savepoint_command(facts) && record.tracker.is_shareable() &&
         !record.settings.keep_savepoint_command(text))
         record.tracker.keep_transaction();

@@ -224,6 +224,14 @@ bool on_parameter(session_state& session, server_connection& server,
     return is_new || !is_internal;
 }
 
+/// Returns the settings under which the server has read the values of an executed statement: those
+/// of its Parse for the text, and the present ones for parameters. See also bind_settings().
+settings_by_name_ptr settings_of_values(session_record& record, const prepared_statement& executed)
+{
+    return with_lexical_settings(record.settings.text_settings_now(), executed.text,
+                                 executed.text_settings);
+}
+
 /// Applies the effects of a completed statement to the session.
 void on_completed(session_state& session, server_connection& server, const protocol::step& reply,
                   std::span<const std::byte> body)
@@ -238,12 +246,14 @@ void on_completed(session_state& session, server_connection& server, const proto
     else if (!work.timer.is_empty())
         note_completion(session.client, work, rows_in(protocol::as_text(body)));
     const auto apply = [&](const routing::statement_facts& facts, std::string_view text,
-                           std::span<const routing::assignment> assignments) {
+                           std::span<const routing::assignment> assignments,
+                           const settings_by_name_ptr& read_under) {
         const auto tag = protocol::read_command_complete(body);  // an empty statement has no tag
         if (assignments.empty())
-            apply_effects(session, server, facts, text, tag ? *tag : std::string_view{});
+            apply_effects(session, server, facts, text, read_under,
+                          tag ? *tag : std::string_view{});
         else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
-            apply_assignments(session, assignments);
+            apply_assignments(session, assignments, read_under);
     };
     if (reply.kind == protocol::expected_kind::query ||
         reply.consumer == consumer::converted_query) {
@@ -251,6 +261,12 @@ void on_completed(session_state& session, server_connection& server, const proto
         if (!work.progress.has_effects || !work.request.facts ||
             index >= work.request.facts->statements.size())
             return;
+        // The server has read the whole Query before it ran the first statement.
+        if (auto& record = session.record; index == 0) {
+            work.effects_read_under = record.tracker.status() == 'E'
+                                          ? record.settings.text_settings_after_error()
+                                          : record.settings.text_settings_now();
+        }
         const auto& facts = work.request.facts->statements[index];
         // These are never replayed, and finding their text would mean scanning the whole batch.
         using enum routing::statement_kind;
@@ -260,12 +276,14 @@ void on_completed(session_state& session, server_connection& server, const proto
             std::ranges::contains(textless, facts.kind)
                 ? std::string_view{}
                 : work.progress.locator.text_of(*work.request.facts, work.effects_text, index);
-        apply(facts, text, facts.assignments);
+        apply(facts, text, facts.assignments, work.effects_read_under);
         if (session.used_ids()) session.ids().on_completion(index, protocol::as_text(body));
     } else {
         work.pending.answered(reply, [&](const prepared_ptr& statement) {
-            if (statement && statement->facts)
-                apply(statement->facts->first(), statement->text, statement->assignments());
+            if (statement && statement->facts) {
+                apply(statement->facts->first(), statement->text, statement->assignments(),
+                      settings_of_values(session.record, *statement));
+            }
             if (session.used_ids()) session.ids().on_completion(statement, protocol::as_text(body));
         });
     }
@@ -397,8 +415,10 @@ bool on_reply(session_state& session, server_connection& server, char type,
             note_completion(session.client, work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.
         work.pending.answered(reply, [&](const prepared_ptr& executed) {
-            if (!is_internal_reply && executed && executed->facts)
-                apply_assignments(session, executed->assignments());
+            if (!is_internal_reply && executed && executed->facts) {
+                apply_assignments(session, executed->assignments(),
+                                  settings_of_values(session.record, *executed));
+            }
             if (session.used_ids()) session.ids().on_completion(executed, {});
         });
         return !is_internal_reply;
@@ -565,7 +585,7 @@ void complete_without_server(session_state& session, server_connection& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status)
 {
-    apply_effects(session, primary, facts, {}, tag);
+    apply_effects(session, primary, facts, {}, {}, tag);
     const bool is_ready = on_ready(session, primary, status);
     always_assert(is_ready);
 }

@@ -13,13 +13,15 @@ namespace pgtorii::core {
 
 // Applies the effects of completed statements to the session.
 
-/// Applies the effects of one completed statement.
+/// Applies the effects of one completed statement. The server has read `text` under the settings
+/// `read_under`.
 void apply_effects(session_state& session, server_connection& server,
                    const routing::statement_facts& facts, std::string_view text,
-                   std::string_view tag);
+                   const settings_by_name_ptr& read_under, std::string_view tag);
 
 /// Records what a statement has assigned by set_config().
-void apply_assignments(session_state& session, std::span<const routing::assignment> assignments);
+void apply_assignments(session_state& session, std::span<const routing::assignment> assignments,
+                       const settings_by_name_ptr& read_under);
 
 /// Applies the `status` of the ReadyForQuery that ends a client's request. If a transaction has
 /// ended, each part of the session learns of it before the client does. `is_main` is true if

@@ -105,6 +105,7 @@ struct session_work {
     std::optional<routing::statement_scan> long_text;  ///< Scans a Query that is streamed.
     std::string query_text;                            ///< The beginning of a Query, for SHOW.
     std::string effects_text;  ///< The whole Query, if its statements change the session.
+    settings_by_name_ptr effects_read_under;  ///< The settings under which the server has read it.
 
     // Its replies.
     pending_statements pending;

@@ -229,12 +229,7 @@ bool is_setup_request(session_state& session, const request_framing& framing)
         !std::ranges::all_of(batch->statements, is_setup_statement))
         return false;
     const auto sql = whole_query_text(input);
-    // The server reads the whole Query under the earlier encoding and escape rules, and a replay
-    // would not.
-    return sql && settings.can_record(*sql) &&
-           ((is_ascii_sql(*sql) && !sql->contains('\\')) ||
-            std::ranges::none_of(batch->statements, affects_parsing,
-                                 &routing::statement_facts::name));
+    return sql && settings.can_record(*sql);
 }
 
 }  // namespace

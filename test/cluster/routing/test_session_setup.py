@@ -112,7 +112,6 @@ def test_settings_that_depend_on_the_server_go_to_the_primary(cluster):
         cluster.primary.run("CREATE ROLE newcomer; CREATE TEXT SEARCH CONFIGURATION recent (COPY = simple)")
         for sql in ("SET ROLE newcomer", "SET jit = off; SET ROLE newcomer", "SET app.tenant = 1",
                     "SET default_text_search_config = recent", "RESET timezone",
-                    "SET standard_conforming_strings = off; SET search_path = 'a\\\\b'",
                     "SELECT set_config('jit', 'off', false), set_config('role', 'newcomer', false)",
                     "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED, READ ONLY"):
             with gate.wire() as client:

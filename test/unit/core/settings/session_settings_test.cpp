@@ -524,3 +524,30 @@ TEST_CASE("The namespace of a session is what decides how names resolve")
         CHECK_FALSE(record.is_certain());
     }
 }
+
+TEST_CASE("A setting is replayed under the encoding in which the server has read it")
+{
+    session_settings record;
+    const auto run = [&record](std::string_view text) {
+        record.completed(pgtorii::routing::analyze(text, {})->first(), text, false);
+    };
+    const auto replay = [&record] {
+        return session_settings::statements_between(session_settings::link_settings_ptr{},
+                                                    record.link_settings());
+    };
+    run("SET NAMES 'latin1'");
+    run("SET jit = off");
+    run("SET search_path = '\xc3\xa9'");
+    CHECK(record.is_in_order());
+    CHECK(replay() == texts{"SET NAMES 'latin1'", "SET jit = off", "SET search_path = '\xc3\xa9'"});
+
+    run("SET NAMES 'utf8'");
+    CHECK(record.is_certain());
+    CHECK_FALSE(record.is_in_order());
+    CHECK(replay() == texts{"SET jit = off", "SET NAMES 'latin1'", "SET search_path = '\xc3\xa9'",
+                            "RESET client_encoding", "SET NAMES 'utf8'"});
+
+    run("SET search_path = plain");
+    CHECK(record.is_in_order());
+    CHECK(replay() == texts{"SET jit = off", "SET NAMES 'utf8'", "SET search_path = plain"});
+}

@@ -1,0 +1,135 @@
+#include "core/settings/lexical_settings.hpp"
+
+#include "core/base/ascii.hpp"
+#include "core/settings/setting_kinds.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/set_config.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+constexpr std::array<std::string_view, 3> lexical_names{"backslash_quote", "client_encoding",
+                                                        "standard_conforming_strings"};
+
+/// Returns true if a quoted string has a backslash, or the prefix U&. Comments do not count: PHP
+/// applications put class names with backslashes there.
+bool has_escapes(std::string_view sql)
+{
+    if (sql.contains("&'")) return true;
+    if (!sql.contains('\\')) return false;
+    routing::lexer tokens{sql};
+    for (auto each = tokens.next(); each.kind != routing::token_kind::end; each = tokens.next()) {
+        if (each.text.starts_with('\'') && each.text.contains('\\')) return true;
+    }
+    return false;
+}
+
+/// Returns the SET of `name` without LOCAL, or an empty string for the value at start-up.
+std::string statement_in(const settings_by_name* settings, std::string_view name)
+{
+    if (settings == nullptr) return {};
+    const auto found = settings->find(std::string{name});
+    return found == settings->end() ? std::string{} : routing::as_session_level(found->second);
+}
+
+setting_statement step_to(std::string_view name, const std::string& sql, bool is_local)
+{
+    const std::string setting{name};
+    if (sql.empty())
+        return {setting, is_local ? "SET LOCAL " + setting + " TO DEFAULT" : "RESET " + setting};
+    return {setting, is_local ? as_local(sql) : sql};
+}
+
+}  // namespace
+
+bool is_lexical_setting(std::string_view name)
+{
+    return std::ranges::contains(lexical_names, name);
+}
+
+bool depends_on(std::string_view sql, std::string_view name)
+{
+    if (name == "standard_conforming_strings") return has_escapes(sql);
+    // By default, backslash_quote accepts \' only in some encodings.
+    if (name == "client_encoding") return !is_ascii_sql(sql) || sql.contains("\\'");
+    return name == "backslash_quote" && sql.contains("\\'");
+}
+
+bool depends_on_lexical_settings(std::string_view sql)
+{
+    return std::ranges::any_of(lexical_names,
+                               [sql](std::string_view name) { return depends_on(sql, name); });
+}
+
+settings_by_name_ptr with_lexical_settings(const settings_by_name_ptr& settings,
+                                           std::string_view sql,
+                                           const settings_by_name_ptr& read_under)
+{
+    if (settings == read_under) return settings;
+    auto result = settings;
+    for (const auto name : lexical_names) {
+        auto wanted = statement_in(read_under.get(), name);
+        if (wanted == statement_in(settings.get(), name) || !depends_on(sql, name)) continue;
+        auto changed = result ? *result : settings_by_name{};
+        if (wanted.empty())
+            changed.erase(std::string{name});
+        else
+            changed[std::string{name}] = std::move(wanted);
+        result = changed.empty() ? nullptr : std::make_shared<settings_by_name>(std::move(changed));
+    }
+    return result;
+}
+
+bool recorded_statement::operator==(const recorded_statement& other) const
+{
+    return sql == other.sql && (read_under && other.read_under ? *read_under == *other.read_under
+                                                               : read_under == other.read_under);
+}
+
+void lexical_state::follow(const std::string& name, std::string_view sql)
+{
+    if (!is_lexical_setting(name)) return;
+    if (sql.empty())
+        settings_.erase(name);
+    else
+        settings_[name] = sql;
+}
+
+lexical_state::detour lexical_state::detour_for(const recorded_statement& statement,
+                                                bool is_local) const
+{
+    detour steps;
+    if (settings_.empty() && !statement.read_under) return steps;
+    for (const auto name : lexical_names) {
+        if (!depends_on(statement.sql, name)) continue;
+        const auto present = statement_in(&settings_, name);
+        const auto wanted = statement_in(statement.read_under.get(), name);
+        if (wanted == present) continue;
+        steps.before.push_back(step_to(name, wanted, is_local));
+        steps.after.push_back(step_to(name, present, is_local));
+    }
+    return steps;
+}
+
+std::string as_local(std::string_view set)
+{
+    routing::lexer tokens{set};
+    auto rest = set;
+    const auto skip = [&rest](const routing::token& word) {
+        rest.remove_prefix(static_cast<std::size_t>(word.text.end() - rest.begin()));
+    };
+    skip(tokens.next());
+    const auto second = tokens.next();
+    if (equals_ignoring_case(second.text, "session") ||
+        equals_ignoring_case(second.text, "local")) {
+        skip(second);
+    }
+    return "SET LOCAL" + std::string{rest};
+}
+
+}  // namespace pgtorii::core
