@@ -4,6 +4,7 @@
 #include "core/catalog/defaults_check.hpp"
 #include "core/runtime/log/log.hpp"
 #include "protocol/startup.hpp"
+#include "routing/catalog/joined_facts.hpp"
 
 #include <fmt/format.h>
 
@@ -129,13 +130,15 @@ const routing::catalog_namespace_ptr& catalog_service::space_of(const asker& who
 }
 
 const routing::catalog_facts* catalog_service::resolve(const asker& who,
-                                                       const routing::query_facts_ptr& query,
+                                                       const routing::query_facts_ptr& text,
                                                        routing::revision floor)
 {
-    const auto& text = query->same_names ? query->same_names : query;
     if (routing::has_no_catalog_names(*text)) return &no_names_;
     const auto& space = space_of(who);
     if (const auto* const known = memo_.find(space.get(), text.get(), floor)) return known;
+    const auto facts_of_part = [&](const auto& part) { return resolve(who, part, floor); };
+    if (auto joined = routing::join_facts_of_parts(*text, std::cref(facts_of_part)))
+        return memo_.put(space, text, floor, std::move(*joined));
     auto found = who.catalog.resolve(*space, *text, floor);
     if (found.signature != 0) space->signature = found.signature;
     if (!found.missing.empty()) return nullptr;

@@ -12,7 +12,7 @@ query_facts_ptr copy_with_types(const query_facts_ptr& text, const std::vector<o
 {
     if (!text) return nullptr;
     auto typed = std::make_shared<query_facts>(*text);
-    typed->statements.front().parameter_types = types;
+    typed->statements.edit().front().parameter_types = types;
     typed->is_stateless = typed->is_plain_read = false;
     typed->if_assigned = copy_with_types(text->if_assigned, types);
     typed->if_local = copy_with_types(text->if_local, types);

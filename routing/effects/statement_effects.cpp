@@ -463,7 +463,10 @@ statement_effects effects_of(const query_facts& text, const catalog_facts* catal
     bool has_executed = false;
     for (std::size_t i = 0; i < text.statements.size(); ++i) {
         const auto& each = text.statements[i];
-        const auto* known = i < resolved_count && !has_executed ? catalog : nullptr;
+        const bool is_resolved = i < resolved_count && !has_executed;
+        // Nothing has changed since its first occurrence, so it adds no effect.
+        if (is_resolved && text.statements.is_repeated(i)) continue;
+        const auto* known = is_resolved ? catalog : nullptr;
         // DDL that only stores a definition runs no code except event triggers. Earlier DDL on
         // relations adds none, so it needs no new catalog lookup.
         static const catalog_facts no_event_trigger;

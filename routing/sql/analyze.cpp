@@ -93,7 +93,7 @@ public:
         }
         if (!facts.inner) return;
         auto inner = *facts.inner;
-        for (auto& statement : inner.statements) narrow(statement);
+        for (auto& statement : inner.statements.edit()) narrow(statement);
         facts.inner = std::make_shared<const query_facts>(std::move(inner));
     }
 
@@ -132,10 +132,10 @@ private:
 void make_unparsed(std::string_view sql, bool has_unknown_effects, query_facts& facts)
 {
     constexpr std::size_t look_bytes_max = 256 * 1024;
-    facts.statements.assign(1, statement_facts());
+    facts.statements.edit().assign(1, statement_facts());
     facts.is_parsed = false;
     facts.depends_on_literals = true;
-    auto& statement = facts.statements.front();
+    auto& statement = facts.statements.edit().front();
     statement.kind = statement_kind::unparsed;
     statement.stats_class = statement_class::delete_;  // as Pgpool-II counts it
     statement.writes_unknown = true;
@@ -153,8 +153,8 @@ bool is_own_show(const query_facts& facts)
 
 void make_local(statement_facts command, query_facts& facts)
 {
-    facts.statements.clear();
-    facts.statements.push_back(std::move(command));
+    facts.statements.edit().clear();
+    facts.statements.edit().push_back(std::move(command));
     facts.depends_on_literals = true;
 }
 
@@ -219,7 +219,7 @@ bool is_plain_read(const query_facts& facts)
 void unwrap(const query_facts& wrapped, query_facts& facts)
 {
     if (wrapped.is_multi() || wrapped.first().kind != statement_kind::insert) return;
-    for (auto& each : facts.statements) {
+    for (auto& each : facts.statements.edit()) {
         auto insert = wrapped.first();
         insert.stats_class = each.stats_class;
         insert.text_offset = each.text_offset;
@@ -323,16 +323,16 @@ query_facts analyzer::analyze_statements(std::string_view sql)
         return facts;
     }
     facts.is_parsed = true;
-    for (auto& statement : facts.statements) text.narrow(statement);
+    for (auto& statement : facts.statements.edit()) text.narrow(statement);
     if (is_own_show(facts)) {
-        auto command = std::move(facts.statements.front());
+        auto command = std::move(facts.statements.edit().front());
         command.kind = statement_kind::pool_show;
         command.destination = destination::local;
         make_local(std::move(command), facts);
     }
     if (!facts.is_multi()) {
-        facts.statements.front().text_offset = 0;
-        facts.statements.front().text_length = 0;
+        facts.statements.edit().front().text_offset = 0;
+        facts.statements.edit().front().text_length = 0;
     }
     if (std::ranges::any_of(facts.statements, &statement_facts::calls_set_config)) {
         summarize(facts);  // the variants are copies
@@ -361,13 +361,12 @@ query_facts_ptr analyze(std::string_view sql, const analyze_limits& limits)
     return std::make_shared<const query_facts>(analyzer(limits).analyze(sql));
 }
 
-query_facts batch_of(std::string_view sql, std::span<const statement_facts* const> statements)
+query_facts batch_of(std::string_view sql, statement_list statements)
 {
     query_facts facts;
     note_start(sql, facts);
     facts.is_parsed = true;
-    facts.statements.reserve(statements.size());
-    for (const auto* const each : statements) facts.statements.push_back(*each);
+    facts.statements = std::move(statements);
     summarize(facts);
     return facts;
 }

@@ -5,7 +5,6 @@
 
 #include <memory>
 #include <optional>
-#include <span>
 #include <string_view>
 
 namespace pgtorii::routing {
@@ -47,7 +46,7 @@ private:
 query_facts_ptr analyze(std::string_view sql, const analyze_limits& limits);
 
 /// Joins the facts of the statements of `sql`, each of which was parsed by itself.
-query_facts batch_of(std::string_view sql, std::span<const statement_facts* const> statements);
+query_facts batch_of(std::string_view sql, statement_list statements);
 
 /// Facts of a text whose tokens can't be told (a backslash under standard_conforming_strings = off,
 /// an encoding that is not ASCII-safe): unparsed, with unknown session effects.

@@ -84,7 +84,7 @@ code_facts analyze_parts(const plpgsql_parts& parts, std::string_view source)
     code.has_time_literal = may_have_time_literal(source);
     analyzer parser{{}};
     const auto add = [&code](query_facts text) {
-        std::ranges::move(text.statements, std::back_inserter(code.body.statements));
+        std::ranges::move(text.statements.edit(), std::back_inserter(code.body.statements.edit()));
     };
     for (const auto& sql : parts.statements) add(parser.analyze(sql));
     for (const auto& each : parts.dynamic_statements) {

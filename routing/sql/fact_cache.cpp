@@ -6,6 +6,7 @@
 #include "routing/sql/lexer.hpp"
 
 #include <algorithm>
+#include <memory_resource>
 #include <unordered_map>
 #include <utility>
 
@@ -22,7 +23,7 @@ bool is_plain_ascii(std::string_view sql)
 query_facts_ptr as_long(query_facts facts)
 {
     facts.is_plain_read = false;
-    for (auto& each : facts.statements) {
+    for (auto& each : facts.statements.edit()) {
         if (each.inner) each.inner = as_long(*each.inner);
         if (each.destination != destination::balanced) continue;
         each.destination = destination::primary;
@@ -64,6 +65,15 @@ bool stands_alone(const statement_facts& facts)
 {
     const bool may_wrap_insert = facts.creates_temp && facts.created.empty();
     return !facts.inner && !may_wrap_insert;
+}
+
+/// Removes the blanks around the key of a batch's statement, so that its place does not matter.
+std::string_view without_outer_blanks(std::string_view key)
+{
+    constexpr std::string_view blanks = " \t\r\n";
+    while (!key.empty() && blanks.contains(key.front())) key.remove_prefix(1);
+    while (!key.empty() && blanks.contains(key.back())) key.remove_suffix(1);
+    return key;
 }
 
 /// Returns the last token of a command that begins like SAVEPOINT, RELEASE or ROLLBACK TO, if it is
@@ -183,7 +193,7 @@ query_facts_ptr fact_cache::find_exact(std::string_view sql, bool matches)
     const auto entry = entry_for(entry_kind::exact, sql, matches);
     if (auto known = find_entry(entry)) return known;
     auto facts = parse(sql);
-    if (auto& first = facts.statements.front();
+    if (auto& first = facts.statements.edit().front();
         patterns_ && first.kind == statement_kind::explain_route) {
         auto explained = *first.inner;
         explained.matches_query_pattern = matches_pattern(first.value);
@@ -204,7 +214,7 @@ query_facts_ptr fact_cache::find_savepoint_command(std::string_view key, bool ma
     if (!known || !is_savepoint_command(known->first())) return nullptr;
     if (auto& shared = known->first().fingerprint; shared == 0) shared = fingerprint(general, 0);
     auto facts = std::make_shared<query_facts>(*known);
-    facts->statements.front().name =
+    facts->statements.edit().front().name =
         name.starts_with('"') ? std::string{name.substr(1, name.size() - 2)} : lower_case(name);
     return facts;
 }
@@ -223,24 +233,9 @@ query_facts_ptr fact_cache::find_statement(std::string_view key, bool matches)
     return facts->first().destination == destination::local ? nullptr : facts;
 }
 
-query_facts_ptr fact_cache::find_statement_set(std::vector<keyed_statement> distinct)
-{
-    std::ranges::sort(distinct, {}, &keyed_statement::key);
-    std::string key;
-    std::vector<const statement_facts*> statements;
-    for (const auto& each : distinct) {
-        // The names of DDL are resolved differently in a batch.
-        if (each.facts->utility != utility_kind::none) return nullptr;
-        key.append(each.key).push_back(';');
-        statements.push_back(each.facts);
-    }
-    const auto entry = entry_for(entry_kind::statement_set, key, false);
-    if (auto known = find_entry(entry)) return known;
-    return has_recurred(entry) ? keep(entry, batch_of(key, statements)) : nullptr;
-}
-
 query_facts_ptr fact_cache::find_batch(std::string_view sql,
-                                       std::span<const statement_key::part> parts, bool matches)
+                                       std::span<const statement_key::part> parts,
+                                       const table_key& whole)
 {
     // These bound the time for one text, whatever the cache has.
     constexpr std::size_t statement_count_max = 5000;
@@ -248,23 +243,26 @@ query_facts_ptr fact_cache::find_batch(std::string_view sql,
     if (parts.size() > statement_count_max) return nullptr;
     struct known_text {
         query_facts_ptr facts;
-        bool is_in_set = false;
+        bool is_listed = false;
     };
-    std::unordered_map<std::string_view, known_text> distinct;
+    std::array<std::byte, 4096> buffer;  // NOLINT(*-member-init): raw memory
+    std::pmr::monotonic_buffer_resource memory{buffer.data(), buffer.size()};
+    std::pmr::unordered_map<std::string_view, known_text> distinct{&memory};
     std::size_t distinct_bytes = 0;
     const auto look_up = [&](std::string_view text, std::string_view key) {
-        const auto [place, is_new] = distinct.try_emplace(text);
+        const auto [place, is_new] = distinct.try_emplace(without_outer_blanks(text));
         auto& known = place->second;
         if (is_new) distinct_bytes += key.size();
         if (is_new && distinct_bytes <= distinct_bytes_max)
-            known.facts = find_statement(key, false);
+            known.facts = find_statement(without_outer_blanks(key), false);
         return known.facts && stands_alone(known.facts->first()) ? &known : nullptr;
     };
 
-    std::vector<const statement_facts*> found;
-    found.reserve(parts.size());
-    std::vector<keyed_statement> statement_set;
-    std::string mixed{sql.substr(0, static_cast<std::size_t>(parts[0].sql.data() - sql.data()))};
+    statement_list found;
+    found.reserve_shared(parts.size());
+    std::pmr::string mixed{&memory};
+    mixed.reserve(whole.text.size() + 1);
+    mixed.assign(sql.substr(0, static_cast<std::size_t>(parts[0].sql.data() - sql.data())));
     bool is_mixed = false;
     for (const auto& [text, general, lacks_data] : parts) {
         auto key = general;
@@ -282,20 +280,16 @@ query_facts_ptr fact_cache::find_batch(std::string_view sql,
             known = look_up(text, key);
         }
         if (!known || !known->facts->is_parsed) return nullptr;
-        found.push_back(&known->facts->first());
-        if (!std::exchange(known->is_in_set, true))
-            statement_set.push_back({std::string{key}, found.back()});
+        found.share(known->facts, std::exchange(known->is_listed, true));
         mixed.append(key).push_back(';');
     }
-    const auto entry = is_mixed ? entry_for(entry_kind::mixed_batch, mixed, matches)
-                                : entry_for(entry_kind::key, without_data_.text(), matches);
-    if (auto known = find_entry(entry)) return known;
-    auto batch = batch_of(sql, found);
+    const auto entry = is_mixed ? entry_for(entry_kind::mixed_batch, mixed, whole.matches) : whole;
+    if (auto known = is_mixed ? find_entry(entry) : nullptr) return known;
+    auto batch = batch_of(sql, std::move(found));
     constexpr std::size_t short_count_max = 4;
-    if (found.size() <= short_count_max || has_recurred(entry))
+    if (parts.size() <= short_count_max || has_recurred(entry))
         return keep(entry, std::move(batch));
-    batch.same_names = find_statement_set(std::move(statement_set));
-    batch.matches_query_pattern = matches;
+    batch.matches_query_pattern = whole.matches;
     return std::make_shared<const query_facts>(std::move(batch));
 }
 
@@ -303,10 +297,11 @@ query_facts_ptr fact_cache::find(std::string_view sql, bool matches)
 {
     if (!without_data_.make(sql, omission::comments_and_data)) return find_exact(sql, matches);
     const auto key = without_data_.text();
-    auto facts = find_entry(entry_for(entry_kind::key, key, matches));
+    const auto entry = entry_for(entry_kind::key, key, matches);
+    auto facts = find_entry(entry);
     if (!facts) {
         const auto parts = without_data_.statements(sql);
-        facts = parts.size() > 1 ? find_batch(sql, parts, matches) : find_statement(key, matches);
+        facts = parts.size() > 1 ? find_batch(sql, parts, entry) : find_statement(key, matches);
     }
     if (!facts || facts->first().destination == destination::local) return find_exact(sql, matches);
     if (facts->is_multi() || !without_data_.lacks_data()) return facts;

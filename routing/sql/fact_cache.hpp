@@ -81,19 +81,14 @@ public:
 private:
     /// All kinds share one table.
     enum class entry_kind : std::uint8_t {
-        key,            // of one statement, or of a batch whose data have no bearing on its facts
-        mixed_batch,    // some of its statements have their data
-        statement_set,  // see query_facts::same_names
-        exact,          // parsed as it is
+        key,          // of one statement, or of a batch whose data have no bearing on its facts
+        mixed_batch,  // some of its statements have their data
+        exact,        // parsed as it is
     };
     struct table_key {
         std::string_view text;
         std::uint64_t hash = 0;
         bool matches = false;  // the result of matches_pattern(), which is part of the facts
-    };
-    struct keyed_statement {
-        std::string key;
-        const statement_facts* facts;
     };
     /// The patterns' result for a recent text.
     struct known_match {
@@ -114,8 +109,7 @@ private:
     query_facts_ptr find_statement(std::string_view key, bool matches);
     query_facts_ptr find_savepoint_command(std::string_view key, bool matches);
     query_facts_ptr find_batch(std::string_view sql, std::span<const statement_key::part> parts,
-                               bool matches);
-    query_facts_ptr find_statement_set(std::vector<keyed_statement> distinct);
+                               const table_key& whole);
 
     cache_limits limits_;
     analyze_limits bounds_;

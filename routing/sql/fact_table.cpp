@@ -36,7 +36,12 @@ constexpr std::size_t entry_overhead = 256;
 
 std::size_t bytes_of(const query_facts& facts)
 {
-    std::size_t total = sizeof(query_facts) + facts.statements.capacity() * sizeof(statement_facts);
+    std::size_t total = sizeof(query_facts) + facts.statements.bytes();
+    if (const auto parts = facts.statements.parts(); !parts.empty()) {
+        // The batch may outlive the cache's entries for them.
+        for (const auto& each : parts) total += bytes_of(*each);
+        return total;
+    }
     const auto add = [&total](const std::string& text) {
         if (text.capacity() > std::string{}.capacity()) total += text.capacity();  // else inline
     };

@@ -338,7 +338,7 @@ std::string as_call(std::string_view name, std::string_view sql)
 void resolve_set_config(std::string_view sql, query_facts& facts)
 {
     const bool has_escapes = has_escape_string(sql);
-    for (auto& each : facts.statements) {
+    for (auto& each : facts.statements.edit()) {
         const auto& calls = each.set_config_calls;
         if ((has_escapes && has_non_ascii_value(calls)) || mixes_parameter_types(calls) ||
             each.asks_of_server)
@@ -352,15 +352,15 @@ void resolve_set_config(std::string_view sql, query_facts& facts)
     if (facts.is_multi() || !first.calls_set_config || !is_query) return;
     auto variant = facts;
     if (first.keeps_custom_setting) {
-        variant.statements.front().keeps_custom_setting = false;
+        variant.statements.edit().front().keeps_custom_setting = false;
         facts.if_local = std::make_shared<const query_facts>(variant);
     }
     if (!first.has_resolved_names) {
-        variant.statements.front().has_resolved_names = true;
+        variant.statements.edit().front().has_resolved_names = true;
         facts.if_named = std::make_shared<const query_facts>(variant);
     }
     if (first.only_calls_set_config) {
-        treat_as_set(variant.statements.front());
+        treat_as_set(variant.statements.edit().front());
         facts.if_assigned = std::make_shared<const query_facts>(std::move(variant));
     }
 }

@@ -2,9 +2,11 @@
 
 #include "routing/sql/name_mask.hpp"
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -132,6 +134,7 @@ struct assignment {
 
 struct code_facts;
 struct query_facts;
+using query_facts_ptr = std::shared_ptr<const query_facts>;
 
 /// What the text of one statement tells. Depends on the text alone, so it is cached.
 struct statement_facts {
@@ -281,11 +284,88 @@ struct statement_facts {
     std::shared_ptr<const code_facts> block;
 };
 
+/// The statements of a text, in order. The list owns those that were parsed together. A batch that
+/// is put together from cached statements shares their facts instead.
+class statement_list {
+public:
+    class iterator {
+    public:
+        using value_type = statement_facts;
+        using difference_type = std::ptrdiff_t;
+
+        iterator() = default;
+        iterator(const statement_list& list, std::size_t index) : list_(&list), index_(index) {}
+        const statement_facts& operator*() const { return (*list_)[index_]; }
+        const statement_facts* operator->() const { return &**this; }
+        iterator& operator++()
+        {
+            ++index_;
+            return *this;
+        }
+        iterator operator++(int) { return {*list_, index_++}; }
+        bool operator==(const iterator&) const = default;
+
+    private:
+        const statement_list* list_ = nullptr;
+        std::size_t index_ = 0;
+    };
+
+    std::size_t size() const { return own_.empty() ? order_.size() : own_.size(); }
+    bool empty() const { return size() == 0; }
+    const statement_facts& operator[](std::size_t index) const
+    {
+        return own_.empty() ? *order_[index].facts : own_[index];
+    }
+    const statement_facts& at(std::size_t index) const
+    {
+        return own_.empty() ? *order_.at(index).facts : own_.at(index);
+    }
+    const statement_facts& back() const { return (*this)[size() - 1]; }
+    iterator begin() const { return {*this, 0}; }
+    iterator end() const { return {*this, size()}; }
+
+    /// Returns the statements for a change. Shared ones are copied first.
+    std::vector<statement_facts>& edit()
+    {
+        for (const auto& each : std::exchange(order_, {})) own_.push_back(*each.facts);
+        parts_.clear();
+        return own_;
+    }
+
+    void reserve_shared(std::size_t count)
+    {
+        parts_.reserve(count);
+        order_.reserve(count);
+    }
+    /// Appends the only statement of `part` to a list that owns none. `is_repeated`: the list has
+    /// this part already.
+    void share(const query_facts_ptr& part, bool is_repeated);
+    /// Returns the distinct texts whose statements the list shares.
+    std::span<const query_facts_ptr> parts() const { return parts_; }
+    /// Returns true if a statement is known to have the facts of an earlier one.
+    bool is_repeated(std::size_t index) const { return own_.empty() && order_[index].is_repeated; }
+
+    /// Returns the memory of the list, without that of its parts and of the names in it.
+    std::size_t bytes() const
+    {
+        return own_.capacity() * sizeof(statement_facts) +
+               parts_.capacity() * sizeof(query_facts_ptr) + order_.capacity() * sizeof(place);
+    }
+
+private:
+    struct place {
+        const statement_facts* facts;  // in one of parts_
+        bool is_repeated;
+    };
+
+    std::vector<statement_facts> own_;
+    std::vector<query_facts_ptr> parts_;
+    std::vector<place> order_;
+};
+
 /// What one Query or Parse text tells: its statements in order. Immutable and shared between
 /// sessions of one worker.
 struct query_facts {
-    std::vector<statement_facts>
-        statements;  ///< At least one; a text without any holds one `empty`.
     bool is_parsed = false;
     /// False: the facts hold for every text that differs from this one in literals only.
     bool depends_on_literals = true;
@@ -313,19 +393,22 @@ struct query_facts {
     bool matches_query_pattern =
         false;  ///< Of primary_routing_query_pattern_list; set by fact_cache only.
 
+    statement_list statements;  ///< At least one; a text without any holds one `empty`.
+
     // The facts of a portal, if its parameters show more of the calls of set_config(); or null.
     std::shared_ptr<const query_facts> if_assigned;  ///< All assignments are known.
     std::shared_ptr<const query_facts> if_local;     ///< All calls last only for the transaction.
     std::shared_ptr<const query_facts> if_named;     ///< Likewise, and their names are known.
 
-    /// Of a batch: its distinct statements, whose catalog facts many batches share; or null.
-    std::shared_ptr<const query_facts> same_names;
-
     bool is_multi() const { return statements.size() > 1; }
-    const statement_facts& first() const { return statements.front(); }
+    const statement_facts& first() const { return statements[0]; }
 };
 
-using query_facts_ptr = std::shared_ptr<const query_facts>;
+inline void statement_list::share(const query_facts_ptr& part, bool is_repeated)
+{
+    if (!is_repeated) parts_.push_back(part);
+    order_.push_back({&part->first(), is_repeated});
+}
 
 /// SELECT set_config(...) that is known as a SET; see statement_facts::assignments.
 inline bool is_set_by_select(const statement_facts& facts)

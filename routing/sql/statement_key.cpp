@@ -405,6 +405,7 @@ bool statement_key::make(std::string_view sql, omission omitted)
 std::vector<statement_key::part> statement_key::statements(std::string_view sql) const
 {
     std::vector<part> found;
+    found.reserve(semicolons_.size() + 1);
     semicolon start{0, 0, 0};
     const auto add_up_to = [&](const semicolon& end) {
         const auto key = text().substr(start.in_key, end.in_key - start.in_key);

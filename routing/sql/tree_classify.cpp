@@ -229,7 +229,7 @@ void statement_reader::classify_prepare(const tree_object& node)
     if (field.value.get(prepared) != simdjson::SUCCESS) return;
     query_facts inner;
     inner.is_parsed = true;
-    auto& statement = inner.statements.emplace_back();
+    auto& statement = inner.statements.edit().emplace_back();
     statement_reader reader{statement};
     // EXECUTE coerces its arguments to these types.
     if (tree_array types; node["argtypes"].get(types) == simdjson::SUCCESS) {

@@ -79,7 +79,7 @@ bool tree_reader::read_tree(std::string_view json, query_facts& facts)
         if (item["stmt"].get(wrapper) != simdjson::SUCCESS || wrapper.size() != 1) return false;
         const auto field = *wrapper.begin();
         if (field.value.get(node) != simdjson::SUCCESS) return false;
-        auto& statement = facts.statements.emplace_back();
+        auto& statement = facts.statements.edit().emplace_back();
         statement_reader reader(statement);
         reader.read(field.key, node);
         if (ignores_constants(statement)) remove_repeated_names(statement);
@@ -91,7 +91,7 @@ bool tree_reader::read_tree(std::string_view json, query_facts& facts)
         }
     }
     if (facts.statements.empty()) {
-        auto& nothing = facts.statements.emplace_back();
+        auto& nothing = facts.statements.edit().emplace_back();
         nothing.kind = statement_kind::empty;
         nothing.stats_class = statement_class::select;
         nothing.destination = destination::balanced;

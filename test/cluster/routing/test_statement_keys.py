@@ -7,7 +7,7 @@ from web import Web
 
 STANDBYS = 1
 FORMS = (
-    "BEGIN; UPDATE keyed SET note = 'v{n}' WHERE id = {n}; INSERT INTO keyed VALUES ({n}, NULL); COMMIT",
+    "BEGIN; UPDATE keyed SET note = 'v{n}' WHERE id = {n}; INSERT INTO keyed (id) VALUES ({n}); COMMIT",
     "INSERT INTO keyed VALUES ({n}, '\\u00e9{n}'), ({n}, E'\\\\{n}\\n'){rows}",
     "SELECT count(*) FROM keyed WHERE id = ANY (ARRAY[{n}{items}]) /* {n} */",
     "SELECT " + ", ".join(f"k.id AS column_number_{i}" for i in range(500)) + " FROM keyed k WHERE k.id = -{n}",
@@ -43,6 +43,22 @@ def test_a_setting_is_found_in_a_batch_whatever_data_precedes_it(cluster):
                     assert not client.query(sql).error
                     assert client.query("SELECT inet_server_port(), current_setting('work_mem')").rows == \
                         [(str(cluster.standbys[0].port), setting)]
+
+
+def test_state_from_one_statement_of_a_new_batch_stays_with_its_client(cluster):
+    cluster.run("""CREATE TABLE setting_keyed (id int);
+                   CREATE FUNCTION set_keyed() RETURNS trigger LANGUAGE plpgsql
+                       AS $$BEGIN SET work_mem = '77MB'; RETURN NULL; END$$;
+                   CREATE TRIGGER sets AFTER DELETE ON setting_keyed EXECUTE FUNCTION set_keyed()""")
+    with Gate(cluster, weights=(1, 0), pool_mode="transaction", worker_threads=1) as gate:
+        for place in range(6):
+            statements = ["DELETE FROM keyed WHERE false", "TABLE setting_keyed"] * 3
+            with gate.wire() as client, gate.wire() as other:
+                assert not client.query("; ".join(statements)).error
+                statements.insert(place, "DELETE FROM setting_keyed")
+                assert not client.query("; ".join(statements)).error
+                assert other.query("SHOW work_mem").rows != [("77MB",)]
+                assert client.query("SHOW work_mem").rows == [("77MB",)]
 
 
 def test_the_statistics_have_each_statement_of_a_batch_that_another_text_has_cached(cluster):

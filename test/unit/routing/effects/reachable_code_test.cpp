@@ -1,12 +1,15 @@
 #include "routing/effects/reachable_code.hpp"
 
 #include "routing/catalog/catalog_rows.hpp"
+#include "routing/catalog/joined_facts.hpp"
 #include "routing/sql/analyze.hpp"
+#include "routing/sql/fact_cache.hpp"
 
 #include <catch2/catch.hpp>
 #include <fmt/format.h>
 
 #include <map>
+#include <set>
 
 using namespace pgtorii::routing;
 
@@ -43,9 +46,16 @@ struct row_source {
         more.push_back({"source", 0, "sql", sql});
         rows[{entry_kind::function, id}] = std::move(more);
     }
-    catalog_facts facts(const std::string& sql)
+    catalog_facts facts(const std::string& sql) { return facts(analyze(sql, {})); }
+    std::optional<catalog_facts> joined_facts(const std::string& batch)
     {
-        const auto text = analyze(sql, {});
+        catalog_facts last;
+        return join_facts_of_parts(
+            *fact_cache::analyze_once(batch, {}),
+            [&](const query_facts_ptr& part) { return &(last = facts(part)); });
+    }
+    catalog_facts facts(const query_facts_ptr& text)
+    {
         for (read_count = 0;;) {
             auto found = resolve_text(store, now, "key", *text);
             if (found.missing.empty()) return found.facts;
@@ -120,6 +130,60 @@ TEST_CASE("Effects are found at any depth, and recursion ends")
     source.store.invalidate(ddl_scope::functions, ++source.now);
     CHECK(source.facts("SELECT f0()").code_reads_numbers);
     CHECK(source.worst == catalog_store::change::unexpected);
+}
+
+TEST_CASE("The joined facts of a batch's statements are those of the whole batch")
+{
+    row_source source;
+    source.table(20'001, "a", "t", {{"foreign key", 20'002, "cc"}});
+    source.table(20'002, "a", "u");
+    source.table(20'003, "a", "v", {{"trigger", 20'099, "f4"}});
+    source.table(20'004, "a", "b");
+    source.function(20'010, "writes", "DELETE FROM b");
+    source.function(20'011, "numbers", "SELECT lastval()");
+    source.function(20'012, "sets", "SET work_mem = 1");
+    const name_list statements{"TABLE v",         "TABLE b",       "DELETE FROM t",
+                               "DELETE FROM u",   "BEGIN",         "INSERT INTO v VALUES (1)",
+                               "SELECT writes()", "SELECT sets()", "SELECT numbers()"};
+    const auto describe = [](const catalog_facts& facts) {
+        const auto keys = [](const table_keys& given) {
+            return std::set(given.all().begin(), given.all().end());
+        };
+        return std::tuple{facts.tables,
+                          facts.written_tables,
+                          facts.searched_names,
+                          facts.names,
+                          keys(facts.written_keys),
+                          facts.read_keys.transform(keys),
+                          std::array{facts.tables_are_all, facts.writes_are_known,
+                                     facts.reads_are_known, facts.code_is_analyzed,
+                                     facts.code_is_clean, facts.code_is_read_only,
+                                     facts.code_reads_numbers, facts.code_may_read_setting,
+                                     facts.leaves_state, facts.sets_state, facts.writing_runs_code,
+                                     facts.has_replaceable_code, facts.calls_volatile_function}};
+    };
+    for (const auto& one : statements) {
+        for (const auto& other : statements) {
+            const auto sql = fmt::format("{0}; {1}; TABLE u; {0}", one, other);
+            INFO(sql);
+            const auto joined = source.joined_facts(sql);
+            REQUIRE(joined);
+            CHECK((describe(*joined) == describe(source.facts(sql))));
+        }
+    }
+}
+
+TEST_CASE("A batch is resolved as a whole if its statements may depend on each other")
+{
+    row_source source;
+    source.table(20'001, "a", "t");
+    source.function(20'010, "creates", "CREATE TEMP TABLE t (a int)");
+    CHECK(source.joined_facts("TABLE t; DELETE FROM t"));
+    for (const char* sql : {"SELECT creates(); DELETE FROM t", "TABLE t; TABLE missing",
+                            "TABLE t; DROP TABLE t", "TABLE t; REINDEX DATABASE d", "TABLE t"}) {
+        INFO(sql);
+        CHECK_FALSE(source.joined_facts(sql));
+    }
 }
 
 TEST_CASE("An object that cannot be read has unknown effects")

@@ -1,6 +1,7 @@
 #include "routing/effects/statement_effects.hpp"
 
 #include "routing/sql/analyze.hpp"
+#include "routing/sql/fact_cache.hpp"
 
 #include "test/unit/rounds.hpp"
 
@@ -149,6 +150,20 @@ TEST_CASE("More statements, or fewer facts, never narrow the possible effects")
         CHECK(covers(verdict_for(both, &catalog), verdict_for(one, &catalog)));
         CHECK(covers(verdict_for(both, &catalog), verdict_for(other, &catalog)));
         CHECK(covers(verdict_for(both, nullptr), verdict_for(both, &catalog)));
+    }
+}
+
+TEST_CASE("A repeated statement of a batch counts again once its names may resolve differently")
+{
+    for (const std::string between :
+         {"TABLE t", "SET ROLE r", "COMMIT", "EXECUTE p", "DEALLOCATE p", "DROP TABLE u"}) {
+        const auto sql = "DELETE FROM t; " + between + "; DELETE FROM t";
+        INFO(sql);
+        const auto shared = fact_cache::analyze_once(sql, {});
+        REQUIRE(shared->statements.is_repeated(2));
+        const auto found = effects_of(*shared, &plain_table);
+        CHECK(lines_of(found) == lines_of(verdict_for(sql)));
+        CHECK((found.uncertainty == uncertainty::none) == (between == "TABLE t"));
     }
 }
 

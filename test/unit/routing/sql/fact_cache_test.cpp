@@ -272,7 +272,7 @@ TEST_CASE("A new batch of known statements, or a new savepoint, costs no parse")
     CHECK(known.cache.bytes() == bytes);
 }
 
-TEST_CASE("Long batches of the same statements share their names, and are kept only if they recur")
+TEST_CASE("Long batches of the same statements share their facts, and are kept only if they recur")
 {
     checked_cache known;
     const auto batch = [](std::string_view order) {
@@ -281,15 +281,15 @@ TEST_CASE("Long batches of the same statements share their names, and are kept o
             sql.append("; DELETE FROM ").append(1, table).append(" WHERE a = 1");
         return sql;
     };
-    known.find(batch("ttuu"));
-    const auto names = known.find(batch("tutu"))->same_names;
-    REQUIRE(names);
-    CHECK(names->statements.size() == 3);
+    const auto first = known.find(batch("ttuu"));
     const auto bytes = known.cache.bytes();
-    CHECK(known.find(batch("uuutt"))->same_names == names);
+    const auto second = known.find(batch("uuutt"));
     CHECK(known.cache.bytes() == bytes);
-    CHECK(known.find(batch("uuutv"))->same_names != names);
-    CHECK(known.find(batch("uuuuu"))->same_names != names);
+    CHECK(second->statements.parts().size() == 3);
+    CHECK(&second->statements[5] == &first->statements[1]);
+    CHECK(&second->statements[5] == &known.find("DELETE FROM t WHERE a = 2")->first());
+    CHECK(second->statements.is_repeated(5));
+    CHECK_FALSE(second->statements.is_repeated(4));
     const auto again = known.find(batch("uuutt"));
     CHECK(known.find(batch("uuutt")) == again);
 }

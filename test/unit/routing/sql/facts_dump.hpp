@@ -116,7 +116,7 @@ inline std::string dump(query_facts facts, std::string_view sql)
     statement_locator locator;
     for (std::size_t i = 0; i < facts.statements.size(); ++i)
         all.append("<").append(locator.text_of(facts, sql, i)).append(">");
-    for (auto& each : facts.statements) each.text_offset = each.text_length = 0;
+    for (auto& each : facts.statements.edit()) each.text_offset = each.text_length = 0;
     for (const bool flag :
          {facts.names_statements, facts.runs_hidden_code, facts.is_stateless, facts.is_plain_read,
           facts.is_self_contained, facts.uses_process_ids, facts.if_assigned != nullptr,

@@ -34,7 +34,7 @@ std::string without_repetitions(std::string sql)
 /// Returns a dump of the facts, with duplicate names removed.
 std::string unique_facts(query_facts facts)
 {
-    for (auto& each : facts.statements) {
+    for (auto& each : facts.statements.edit()) {
         for (auto* const names : {&each.relations, &each.functions, &each.operators,
                                   &each.cast_types, &each.targets, &each.executed}) {
             std::ranges::sort(*names);
