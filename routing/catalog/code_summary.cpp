@@ -172,7 +172,8 @@ void add_names(const statement_facts& statement, code_summary& into)
     for (const auto& each : statement.cast_types)
         names.add(type, each, is_ddl, is_ddl ? table_event::defaults : 0);
     for (const auto each : statement.parameter_types) into.add_type(each);
-    for (const auto& each : statement.fields) into.names.push_back({field, {}, each, 0, true});
+    for (const auto& each : statement.fields.all())
+        into.names.push_back({field, {}, each, 0, true});
     if (statement.names_objects) into.effects |= effect::varies;
 }
 

@@ -102,7 +102,7 @@ reason rules::judge_functions(const statement_facts& facts, const catalog_facts*
         // t.f is a call of f(t) where the catalog has such a function.
         const bool may_write = std::ranges::any_of(facts.functions, is_listed) ||
                                (catalog != nullptr && catalog->leaves_state &&
-                                std::ranges::any_of(facts.fields, is_listed));
+                                std::ranges::any_of(facts.fields.all(), is_listed));
         return may_write ? reason::function_list : reason::read_balanced;
     }
     const bool is_volatile = catalog != nullptr && catalog->calls_volatile_function;

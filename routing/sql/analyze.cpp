@@ -88,9 +88,12 @@ public:
         for (auto& call : facts.set_config_calls) narrow(call.value.text);
         for (auto* const names :
              {&facts.relations, &facts.functions, &facts.operators, &facts.cast_types,
-              &facts.fields, &facts.targets, &facts.executed, &facts.dropped, &facts.altered}) {
+              &facts.targets, &facts.executed, &facts.dropped, &facts.altered}) {
             for (auto& name : *names) narrow(name);
         }
+        std::vector fields(facts.fields.all().begin(), facts.fields.all().end());
+        for (auto& name : fields) narrow(name);
+        facts.fields = shared_names{std::move(fields)};
         if (!facts.inner) return;
         auto inner = *facts.inner;
         for (auto& statement : inner.statements.edit()) narrow(statement);
@@ -225,9 +228,9 @@ void unwrap(const query_facts& wrapped, query_facts& facts)
         insert.text_offset = each.text_offset;
         insert.text_length = each.text_length;
         insert.may_have_scalar_field |= each.may_have_scalar_field;
-        insert.fields.clear();
-        std::ranges::set_union(wrapped.first().fields, each.fields,
-                               std::back_inserter(insert.fields));
+        std::vector<std::string> fields;
+        std::ranges::set_union(insert.fields.all(), each.fields.all(), std::back_inserter(fields));
+        insert.fields = shared_names{std::move(fields)};
         each = std::move(insert);
     }
 }

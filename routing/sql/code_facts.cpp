@@ -60,11 +60,12 @@ bool holds_for_any_value(const query_facts& text, std::string_view sql)
     if (text.is_multi() || !std::ranges::contains(kinds, statement.kind) || statement.has_into ||
         !statement.set_config_calls.empty())
         return false;
-    // A field may be the call of a function.
     for (const auto* const names :
-         {&statement.functions, &statement.operators, &statement.cast_types, &statement.fields}) {
+         {&statement.functions, &statement.operators, &statement.cast_types}) {
         if (std::ranges::any_of(*names, is_computed_name)) return false;
     }
+    // A field may be the call of a function.
+    if (std::ranges::any_of(statement.fields.all(), is_computed_name)) return false;
     if (statement.kind == statement_kind::select && !statement.has_modifying_with) return true;
     return std::ranges::none_of(statement.targets, [&](std::string_view target) {
         if (!is_computed_name(target)) return false;
@@ -129,9 +130,10 @@ bool has_non_ascii_name(const statement_facts& statement)
         return std::ranges::any_of(name, is_high);
     };
     const auto lists = {&statement.relations, &statement.functions, &statement.operators,
-                        &statement.cast_types, &statement.fields};
-    return std::ranges::any_of(
-        lists, [&](const auto* names) { return std::ranges::any_of(*names, is_non_ascii); });
+                        &statement.cast_types};
+    return std::ranges::any_of(statement.fields.all(), is_non_ascii) ||
+           std::ranges::any_of(
+               lists, [&](const auto* names) { return std::ranges::any_of(*names, is_non_ascii); });
 }
 
 bool is_plain_in_block(const statement_facts& statement)

@@ -106,7 +106,7 @@ fact_cache::fact_cache(const cache_limits& limits, const analyze_limits& bounds,
       bounds_(bounds),
       seed_(seed),
       analyzer_(bounds),
-      known_(limits.bytes_max),
+      known_(limits.bytes_max, seed),
       without_data_(2UL * bounds.bytes_max),
       with_data_(bounds.bytes_max)
 {
@@ -156,30 +156,26 @@ query_facts_ptr fact_cache::find_borrowed(std::string_view sql) const
 fact_cache::table_key fact_cache::entry_for(entry_kind kind, std::string_view text,
                                             bool matches) const
 {
-    // The table compares hashes too, so entries of different kinds are never confused.
+    // The digest has these bits, so entries of different kinds are never confused.
     const auto tag = static_cast<unsigned>(kind) << 1U | (matches ? 1U : 0U);
-    return {text, hash_of(text, seed_) << 3U | tag, matches};
-}
-
-query_facts_ptr fact_cache::find_entry(const table_key& key)
-{
-    const auto* const found = known_.find(key.text, key.hash);
-    return found ? *found : nullptr;
+    auto digest = digest_of(text, {seed_, ~seed_});
+    digest[1] = digest[1] << 3U | tag;
+    return {text, digest, matches};
 }
 
 query_facts_ptr fact_cache::keep(const table_key& key, query_facts facts)
 {
     facts.matches_query_pattern = key.matches;
-    auto kept = std::make_shared<const query_facts>(std::move(facts));
-    if (key.text.size() <= limits_.key_bytes_max) known_.insert(key.text, key.hash, kept);
-    return kept;
+    if (key.text.size() > limits_.key_bytes_max)
+        return std::make_shared<const query_facts>(std::move(facts));
+    return known_.insert(key.digest, std::move(facts));
 }
 
 /// Batches that never come again must not push the statements out of the cache.
 bool fact_cache::has_recurred(const table_key& key)
 {
-    auto& recent = recent_hashes_[(key.hash >> 32U) % recent_hashes_.size()];
-    return std::exchange(recent, key.hash) == key.hash;
+    auto& recent = recent_hashes_[key.digest[0] % recent_hashes_.size()];
+    return std::exchange(recent, key.digest[1]) == key.digest[1];
 }
 
 query_facts fact_cache::parse(std::string_view sql)
@@ -191,7 +187,7 @@ query_facts fact_cache::parse(std::string_view sql)
 query_facts_ptr fact_cache::find_exact(std::string_view sql, bool matches)
 {
     const auto entry = entry_for(entry_kind::exact, sql, matches);
-    if (auto known = find_entry(entry)) return known;
+    if (auto known = known_.find(entry.digest)) return known;
     auto facts = parse(sql);
     if (auto& first = facts.statements.edit().front();
         patterns_ && first.kind == statement_kind::explain_route) {
@@ -222,7 +218,7 @@ query_facts_ptr fact_cache::find_savepoint_command(std::string_view key, bool ma
 query_facts_ptr fact_cache::find_statement(std::string_view key, bool matches)
 {
     const auto entry = entry_for(entry_kind::key, key, matches);
-    auto facts = find_entry(entry);
+    auto facts = known_.find(entry.digest);
     if (!facts) facts = find_savepoint_command(key, matches);
     if (!facts) {
         auto parsed = parse(key);
@@ -284,7 +280,7 @@ query_facts_ptr fact_cache::find_batch(std::string_view sql,
         mixed.append(key).push_back(';');
     }
     const auto entry = is_mixed ? entry_for(entry_kind::mixed_batch, mixed, whole.matches) : whole;
-    if (auto known = is_mixed ? find_entry(entry) : nullptr) return known;
+    if (auto known = is_mixed ? known_.find(entry.digest) : nullptr) return known;
     auto batch = batch_of(sql, std::move(found));
     constexpr std::size_t short_count_max = 4;
     if (parts.size() <= short_count_max || has_recurred(entry))
@@ -298,7 +294,7 @@ query_facts_ptr fact_cache::find(std::string_view sql, bool matches)
     if (!without_data_.make(sql, omission::comments_and_data)) return find_exact(sql, matches);
     const auto key = without_data_.text();
     const auto entry = entry_for(entry_kind::key, key, matches);
-    auto facts = find_entry(entry);
+    auto facts = known_.find(entry.digest);
     if (!facts) {
         const auto parts = without_data_.statements(sql);
         facts = parts.size() > 1 ? find_batch(sql, parts, entry) : find_statement(key, matches);

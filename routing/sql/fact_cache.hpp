@@ -45,7 +45,8 @@ struct analyzed_text {
 /// positions of its statements (statement_locator).
 class fact_cache {
 public:
-    /// `seed` should be random for each process: clients choose the texts that are hashed.
+    /// `seed` must be random and secret if clients choose the texts: the cache keeps only their
+    /// digests.
     fact_cache(const cache_limits& limits, const analyze_limits& bounds, std::uint64_t seed);
 
     /// Never null. Under other rules than the defaults a text with a backslash or beyond ASCII is
@@ -87,7 +88,7 @@ private:
     };
     struct table_key {
         std::string_view text;
-        std::uint64_t hash = 0;
+        text_digest digest{};
         bool matches = false;  // the result of matches_pattern(), which is part of the facts
     };
     /// The patterns' result for a recent text.
@@ -97,7 +98,6 @@ private:
     };
 
     table_key entry_for(entry_kind kind, std::string_view text, bool matches) const;
-    query_facts_ptr find_entry(const table_key& key);
     query_facts_ptr keep(const table_key& key, query_facts facts);
     bool has_recurred(const table_key& key);
     query_facts parse(std::string_view sql);

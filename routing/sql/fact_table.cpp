@@ -29,8 +29,30 @@ std::uint64_t load(const char* from, std::size_t count)
 constexpr std::uint64_t odd_first = 0x9E3779B97F4A7C15;   // 2^64 / golden ratio
 constexpr std::uint64_t odd_second = 0xD1B54A32D192ED03;  // a multiplier from L'Ecuyer's tables
 
-/// What an entry costs besides its text and facts: list and map nodes, allocator headers.
-constexpr std::size_t entry_overhead = 256;
+/// What an entry costs besides its facts: slots in the containers, and allocator headers.
+constexpr std::size_t entry_overhead = 176;
+
+std::size_t bytes_of_names(const shared_names& names)
+{
+    constexpr std::size_t list_overhead = 128;  // including a slot in a fact_table
+    std::size_t total = names.empty() ? 0 : list_overhead + names.all().size_bytes();
+    for (const auto& each : names.all()) {
+        if (each.capacity() > std::string{}.capacity()) total += each.capacity();
+    }
+    return total;
+}
+
+bool shares_fields(const query_facts& facts)
+{
+    return !facts.is_multi() && !facts.first().fields.empty();
+}
+
+/// Returns the bytes that an entry has by itself.
+std::size_t bytes_of_entry(const query_facts& facts)
+{
+    return entry_overhead + bytes_of(facts) -
+           (shares_fields(facts) ? bytes_of_names(facts.first().fields) : 0);
+}
 
 }  // namespace
 
@@ -49,12 +71,13 @@ std::size_t bytes_of(const query_facts& facts)
         add(statement.name);
         add(statement.value);
         add(statement.created);
+        total += bytes_of_names(statement.fields);
         for (const auto& each : statement.dotted_names)
             total += sizeof each + each.first.size() + each.second.size();
         for (const auto* const names :
              {&statement.relations, &statement.functions, &statement.operators,
-              &statement.cast_types, &statement.fields, &statement.symbols, &statement.targets,
-              &statement.executed, &statement.dropped, &statement.altered}) {
+              &statement.cast_types, &statement.symbols, &statement.targets, &statement.executed,
+              &statement.dropped, &statement.altered}) {
             total += names->capacity() * sizeof(std::string);
             for (const auto& name : *names) add(name);
         }
@@ -89,39 +112,66 @@ std::uint64_t hash_of(std::string_view text, std::uint64_t seed)
     return fold(state ^ odd_first, odd_second ^ seed);
 }
 
-const query_facts_ptr* fact_table::find(std::string_view text, std::uint64_t hash)
+std::size_t fact_table::names_hash::operator()(const shared_names& names) const
 {
-    const auto found = by_text_.find(probe{text, hash});
-    if (found == by_text_.end()) return nullptr;
-    by_use_.splice(by_use_.begin(), by_use_, found->second);
-    return &found->second->facts;
+    auto hash = seed;
+    for (const auto& each : names.all()) hash = hash_of(each, hash);
+    return hash;
 }
 
-void fact_table::insert(std::string_view text, std::uint64_t hash, query_facts_ptr facts)
+query_facts_ptr fact_table::find(const text_digest& digest)
 {
-    const std::size_t bytes = text.size() + bytes_of(*facts) + entry_overhead;
-    if (bytes > bytes_max_) return;
-    while (bytes_ + bytes > bytes_max_) drop_oldest();
-    by_use_.push_front(entry{std::string(text), hash, std::move(facts), bytes});
-    const auto& kept = by_use_.front();
-    const bool is_new = by_text_.emplace(probe{kept.text, hash}, by_use_.begin()).second;
+    const auto found = entries_.find(digest);
+    if (found == entries_.end()) return nullptr;
+    found->second.was_used = true;
+    return found->second.facts;
+}
+
+query_facts_ptr fact_table::insert(const text_digest& digest, query_facts facts)
+{
+    if (entry_overhead + bytes_of(facts) > bytes_max_)
+        return std::make_shared<const query_facts>(std::move(facts));
+    if (shares_fields(facts)) {
+        auto& fields = facts.statements.edit().front().fields;
+        auto& [known, user_count] = *field_users_.try_emplace(fields).first;
+        fields = known;
+        if (user_count++ == 0) bytes_ += bytes_of_names(fields);
+    }
+    auto kept = std::make_shared<const query_facts>(std::move(facts));
+    bytes_ += bytes_of_entry(*kept);
+    while (bytes_ > bytes_max_ && !by_age_.empty()) drop_one();
+    const bool is_new = entries_.try_emplace(digest, entry{.facts = kept}).second;
     always_assert(is_new);
-    bytes_ += bytes;
+    by_age_.push_back(digest);
+    return kept;
 }
 
-void fact_table::drop_oldest()
+void fact_table::drop_one()
 {
-    always_assert(!by_use_.empty());
-    const auto& oldest = by_use_.back();
-    by_text_.erase(probe{oldest.text, oldest.hash});
-    bytes_ -= oldest.bytes;
-    by_use_.pop_back();
+    auto oldest = entries_.find(by_age_.front());
+    while (std::exchange(oldest->second.was_used, false)) {
+        by_age_.pop_front();
+        by_age_.push_back(oldest->first);
+        oldest = entries_.find(by_age_.front());
+    }
+    const auto& facts = *oldest->second.facts;
+    bytes_ -= bytes_of_entry(facts);
+    if (shares_fields(facts)) {
+        const auto list = field_users_.find(facts.first().fields);
+        if (--list->second == 0) {
+            bytes_ -= bytes_of_names(list->first);
+            field_users_.erase(list);
+        }
+    }
+    entries_.erase(oldest);
+    by_age_.pop_front();
 }
 
 void fact_table::clear()
 {
-    by_text_.clear();
-    by_use_.clear();
+    entries_.clear();
+    by_age_.clear();
+    field_users_.clear();
     bytes_ = 0;
 }
 

@@ -1,13 +1,14 @@
 #pragma once
 
 #include "routing/sql/statement_facts.hpp"
+#include "routing/sql/text_digest.hpp"
+
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <list>
-#include <string>
+#include <deque>
 #include <string_view>
-#include <unordered_map>
 
 namespace pgtorii::routing {
 
@@ -17,47 +18,47 @@ std::uint64_t hash_of(std::string_view text, std::uint64_t seed);
 /// Returns the memory that the facts take.
 std::size_t bytes_of(const query_facts& facts);
 
-/// Facts by text, bounded in bytes; what was used least recently goes first. A find compares the
-/// whole text.
+/// Facts by the digest of their text, bounded in bytes. The oldest entry goes first, unless it has
+/// been used since it was last examined. Statements that name the same columns, as those of an ORM
+/// do, share that list.
 class fact_table {
 public:
-    explicit fact_table(std::size_t bytes_max) : bytes_max_(bytes_max) {}
+    fact_table(std::size_t bytes_max, std::uint64_t seed)
+        : bytes_max_(bytes_max),
+          field_users_(0, names_hash{seed})
+    {
+    }
 
-    /// Null when the text is not there. `hash` is hash_of the text, always with one seed. The
-    /// pointer is valid until the next call.
-    const query_facts_ptr* find(std::string_view text, std::uint64_t hash);
+    /// Returns null if the table has no such entry.
+    query_facts_ptr find(const text_digest& digest);
 
-    /// `text` must not be there. One that alone would fill the table is not kept.
-    void insert(std::string_view text, std::uint64_t hash, query_facts_ptr facts);
+    /// Returns the facts, and keeps them unless they alone would fill the table. `digest` must not
+    /// be in the table.
+    query_facts_ptr insert(const text_digest& digest, query_facts facts);
     void clear();
     std::size_t bytes() const { return bytes_; }
-    std::size_t size() const { return by_text_.size(); }
 
 private:
     struct entry {
-        std::string text;
-        std::uint64_t hash = 0;
         query_facts_ptr facts;
-        std::size_t bytes = 0;
+        bool was_used = false;
     };
-    struct probe {
-        std::string_view text;
-        std::uint64_t hash = 0;
-        bool operator==(const probe& other) const
-        {
-            return hash == other.hash && text == other.text;
-        }
+    struct digest_hash {
+        std::size_t operator()(const text_digest& digest) const { return digest[0]; }
     };
-    struct probe_hash {
-        std::size_t operator()(const probe& key) const { return key.hash; }
+    struct names_hash {
+        std::uint64_t seed = 0;
+        std::size_t operator()(const shared_names& names) const;
     };
 
-    void drop_oldest();
+    void drop_one();
 
     std::size_t bytes_max_;
     std::size_t bytes_ = 0;
-    std::list<entry> by_use_;  // newest first; the keys of by_text_ look into its texts
-    std::unordered_map<probe, std::list<entry>::iterator, probe_hash> by_text_;
+    boost::unordered_flat_map<text_digest, entry, digest_hash> entries_;
+    std::deque<text_digest> by_age_;
+    /// The number of entries that share each list of statement_facts::fields.
+    boost::unordered_flat_map<shared_names, std::size_t, names_hash> field_users_;
 };
 
 }  // namespace pgtorii::routing

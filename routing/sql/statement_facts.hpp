@@ -1,6 +1,7 @@
 #pragma once
 
 #include "routing/sql/name_mask.hpp"
+#include "routing/sql/shared_names.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -256,7 +257,7 @@ struct statement_facts {
     std::vector<std::uint32_t> parameter_types;
     bool uses_types() const { return !cast_types.empty() || !parameter_types.empty(); }
     /// What it may call without naming a function, sorted: `f` of t.f and (t).f, which may be f(t);
-    std::vector<std::string> fields;
+    shared_names fields;
     /// and symbols of builtin operators, which users may have overloaded.
     std::vector<std::string> symbols;
     std::vector<std::string> targets;   ///< Tables that it writes or locks rows of.

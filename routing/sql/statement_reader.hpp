@@ -5,8 +5,10 @@
 #include "routing/sql/statement_facts.hpp"
 #include "routing/sql/tree_node.hpp"
 
+#include <string>
 #include <string_view>
 #include <unordered_map>
+#include <vector>
 
 namespace pgtorii::routing {
 
@@ -60,7 +62,8 @@ private:
     const tree_object* query_ = nullptr;  // the innermost one that is being visited
     // Names of WITH queries that are in sight, and how often: inner ones hide outer ones.
     std::unordered_map<std::string_view, int> with_names_;
-    name_mask also_changed_ = 0;  // by a subcommand or a constraint of DDL
+    std::vector<std::string> fields_;  // until finish()
+    name_mask also_changed_ = 0;       // by a subcommand or a constraint of DDL
     bool names_temp_ = false;
 
     bool is_analyzed_ = false;     // EXPLAIN ANALYZE

@@ -358,10 +358,11 @@ void statement_reader::finish()
     }
     // Temporary objects are the session's own: they change nothing for others.
     if (facts_.creates_temp && !is_permanent) facts_.changes_schema = false;
-    for (auto* const names : {&facts_.fields, &facts_.cast_types}) {
+    for (auto* const names : {&fields_, &facts_.cast_types}) {
         std::ranges::sort(*names);
         names->erase(std::ranges::unique(*names).begin(), names->end());
     }
+    facts_.fields = shared_names{std::move(fields_)};
     if (auto& names = facts_.dotted_names; !names.empty()) {
         std::ranges::sort(names);
         names.erase(std::ranges::unique(names).begin(), names.end());

@@ -43,7 +43,6 @@ void remove_repeated_names(statement_facts& facts)
         std::erase_if(*names, [&seen](const auto& each) { return !seen.insert(each).second; });
         names->shrink_to_fit();
     }
-    facts.fields.shrink_to_fit();
 }
 
 }  // namespace

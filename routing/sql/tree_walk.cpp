@@ -328,7 +328,7 @@ void statement_reader::add_fields(const tree_object& node, std::string_view key,
     for (const tree_element item : items) {
         std::string_view name;
         if (item["String"]["sval"].get(name) != simdjson::SUCCESS) continue;
-        if (place++ >= first) facts_.fields.emplace_back(name);
+        if (place++ >= first) fields_.emplace_back(name);
         // An older parser takes the keyword for a column.
         facts_.tells_moment |= name == "system_user";
     }

@@ -410,6 +410,32 @@ TEST_CASE("The cache keeps to its bytes and drops what was used least recently")
     }
 }
 
+TEST_CASE("An ORM's statements take 32 MB for 30,000, whatever their length")
+{
+    constexpr std::size_t count = 100;
+    checked_cache known{{.bytes_max = 32UL * 1024 * 1024 / 30'000 * count}};
+    std::string columns = "SELECT t.id";
+    for (int i = 0; i < 40; ++i) columns += ", t.attribute_" + std::to_string(i);
+    for (int round = 0; round < 2; ++round) {
+        for (std::size_t i = 0; i < count; ++i)
+            known.find(columns + " FROM t WHERE a" + std::to_string(i) + " = 1");
+    }
+    CHECK(known.parses.get() == count);
+}
+
+TEST_CASE("A shared list of columns leaves the cache with its last statement")
+{
+    checked_cache known{{.bytes_max = 16UL * 1024}};
+    const auto fill = [&known](const std::string& column) {
+        for (int i = 100; i < 200; ++i)
+            known.find("SELECT " + column + std::to_string(i / 3) + ", b" + std::to_string(i));
+        return known.cache.bytes();
+    };
+    const auto bytes = fill("a");
+    CHECK(fill("t.a") <= 16UL * 1024);
+    CHECK(fill("c") == bytes);
+}
+
 TEST_CASE("A hash depends on every byte, on the length and on the seed")
 {
     const std::string text(100, 'a');
@@ -423,6 +449,15 @@ TEST_CASE("A hash depends on every byte, on the length and on the seed")
             CHECK(hash_of(other, 1) != hash_of(part, 1));
         }
     }
+}
+
+TEST_CASE("A digest is the SipHash-1-3 that OpenSSL computes")
+{
+    const std::array<std::uint64_t, 2> secret{0x0706'0504'0302'0100, 0x0f0e'0d0c'0b0a'0908};
+    CHECK(digest_of("", secret) == text_digest{0xbea58827b2bc7ee7, 0x013030dd6adb62fd});
+    CHECK(digest_of("SELECT 0", secret) == text_digest{0xdc22ff618ccd6958, 0xd1e439e9fb9f9a6f});
+    CHECK(digest_of("SELECT a FROM t WHERE é", secret) ==
+          text_digest{0xd9385aa8eadc8fa0, 0xbb6f0a4dc20f684f});
 }
 
 TEST_CASE("A borrowed analysis serves only its own text, and only while its owner keeps it")

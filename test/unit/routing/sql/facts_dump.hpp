@@ -85,7 +85,7 @@ inline std::string dump(const statement_facts& facts)
     for (const auto& name : facts.functions) all += "|f " + name;
     for (const auto& name : facts.operators) all += "|o " + name;
     for (const auto& name : facts.cast_types) all += "|c " + name;
-    for (const auto& name : facts.fields) all += "|. " + name;
+    for (const auto& name : facts.fields.all()) all += "|. " + name;
     for (const auto& name : facts.symbols) all += "|= " + name;
     for (const auto& name : facts.targets) all += "|t " + name;
     for (const auto& name : facts.executed) all += "|e " + name;

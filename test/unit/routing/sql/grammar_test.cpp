@@ -63,7 +63,7 @@ TEST_CASE("Fields and operator symbols may be calls")
 {
     const auto facts =
         analyze("SELECT a, t.b, s.t.c, (x).d[1], t.* FROM t JOIN u USING (i) WHERE t.b < 1", {});
-    CHECK(facts->first().fields == names{"b", "c", "d", "t"});
+    CHECK(facts->first().fields == shared_names{names{"b", "c", "d", "t"}});
     CHECK(facts->first().symbols == names{"<", "="});
     CHECK(analyze("SELECT 1 FROM t x FOR UPDATE OF x", {})->first().relations == names{"t"});
 }
