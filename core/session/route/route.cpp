@@ -6,7 +6,6 @@
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/route/balancer.hpp"
 #include "core/session/route/standby_transactions.hpp"
-#include "core/settings/setting_kinds.hpp"
 #include "protocol/byte_reader.hpp"
 #include "routing/catalog/code_summary.hpp"
 #include "routing/sql/builtin_names.hpp"
