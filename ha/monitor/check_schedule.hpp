@@ -77,14 +77,14 @@ private:
 };
 
 /// Moves a routine replication check to the last health check before it, whose login it can then
-/// use. It waits only for one that is due at the same time, so that lag is not noticed later.
+/// use. It waits only for one that is due at about the same time, so that lag is not noticed later.
 class login_sharing {
 public:
     /// How long a health check may take before the other checks log in by themselves.
     static constexpr clock::duration patience = std::chrono::milliseconds(500);
 
     login_sharing(clock::duration health_period, clock::duration replication_period)
-        : margin_(std::min(health_period, replication_period))
+        : margin_(std::min(health_period - drift_max, replication_period))
     {
     }
 
@@ -101,6 +101,10 @@ public:
     }
 
 private:
+    /// Each health check delays the next by the time of its login. One that is late by no more than
+    /// this counts as on time; otherwise a period of two health checks would shrink to one.
+    static constexpr clock::duration drift_max = patience / 2;
+
     clock::duration margin_;
 };
 

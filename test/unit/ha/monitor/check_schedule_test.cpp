@@ -64,11 +64,18 @@ TEST_CASE("A replication check moves to the health check before it, and is hardl
 {
     const login_sharing sharing{4s, 10s};
     const auto due = start + 10s;
-    CHECK_FALSE(sharing.uses_login(due, due - 4s));
-    CHECK(sharing.uses_login(due, due - 3999ms));
+    CHECK_FALSE(sharing.uses_login(due, due - 3750ms));
+    CHECK(sharing.uses_login(due, due - 3749ms));
     CHECK(sharing.own_login_at(due, due + 500ms) == due + 1s);
     CHECK(sharing.own_login_at(due, due + 501ms) == due);
 
+    SECTION("it leaves out a health check if the next one is late only by its login")
+    {
+        const login_sharing frequent{1s, 2s};
+        CHECK_FALSE(frequent.uses_login(due, due - 990ms));
+        CHECK(frequent.own_login_at(due, due + 10ms) == due + 510ms);
+        CHECK(frequent.uses_login(due, due + 20ms));
+    }
     SECTION("but does not wait for one that hangs")
     {
         CHECK(sharing.own_login_at(due, due - 1s) == due);
