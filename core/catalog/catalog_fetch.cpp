@@ -19,6 +19,7 @@ namespace {
 /// Tags the query that detects whether user code has replaced one of pgtorii's prepared catalog
 /// queries with PREPARE. Any row from it fails the lookup.
 constexpr std::uint32_t forgery_tag = 100;
+constexpr std::uint32_t nearby_tables_tag = 101;
 
 std::string_view query_of_kind(entry_kind kind)
 {
@@ -199,6 +200,24 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
     if (!arrays.empty()) connection.sync();
     return connection.exchange([&into](std::uint32_t tag, std::span<const std::byte> body) {
         return tag != forgery_tag && add_fetched_row(into, static_cast<entry_kind>(tag - 1), body);
+    });
+}
+
+runtime::task<internal_connection::outcome> fetch_nearby_tables(internal_connection& connection,
+                                                                routing::oid table,
+                                                                std::vector<table_name>& into)
+{
+    if (connection.link()->status == 'I') begin_lookup_transaction(connection);
+    const auto key = std::to_string(table);
+    const std::array<std::optional<std::string_view>, 1> parameters{key};
+    connection.execute(fmt::format("{}{}", catalog_statement_prefix, nearby_tables_tag),
+                       routing::queries::nearby_tables, parameters, nearby_tables_tag);
+    connection.sync();
+    return connection.exchange([&into](std::uint32_t tag, std::span<const std::byte> body) {
+        std::array<std::string_view, 2> fields;
+        if (tag != nearby_tables_tag || !routing::read_row(body, fields)) return false;
+        into.push_back({routing::leading_oid(fields[0]), std::string{fields[1]}});
+        return true;
     });
 }
 

@@ -5,6 +5,7 @@
 #include "routing/catalog/catalog_rows.hpp"
 
 #include <map>
+#include <string>
 #include <vector>
 
 namespace pgtorii::core {
@@ -19,6 +20,17 @@ using fetched_rows = std::map<routing::entry_key, std::vector<routing::catalog_r
 runtime::task<internal_connection::outcome> fetch_rows(internal_connection& connection,
                                                        const routing::catalog_namespace& space,
                                                        fetched_rows& into);
+
+struct table_name {
+    routing::oid object = 0;
+    std::string name;
+};
+
+/// Lists tables that are likely to be used together with `table`. Like fetch_rows(), it leaves its
+/// transaction open.
+runtime::task<internal_connection::outcome> fetch_nearby_tables(internal_connection& connection,
+                                                                routing::oid table,
+                                                                std::vector<table_name>& into);
 
 /// Returns the tag that identifies the query for this kind, in its rows and errors.
 inline std::uint32_t query_tag(routing::entry_kind kind)

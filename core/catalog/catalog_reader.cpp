@@ -43,6 +43,16 @@ bool may_fail_for_session(const entry_key& key)
            std::ranges::any_of(key.name, routing::is_high);
 }
 
+/// Returns the first user-defined relation among `keys` that the cache lacks, or zero.
+routing::oid first_new_table(const database_catalog& catalog, const std::vector<entry_key>& keys)
+{
+    const auto found = std::ranges::find_if(keys, [&catalog](const entry_key& each) {
+        return each.kind == entry_kind::relation && each.object >= routing::first_user_oid &&
+               !catalog.peek(each);
+    });
+    return found == keys.end() ? 0 : found->object;
+}
+
 void log_lookup(config::message_level level, const pool& of, const std::string& message,
                 std::string_view detail)
 {
@@ -254,6 +264,20 @@ void catalog_reader::store(database_catalog::entry_list entries, routing::revisi
     if (change >= routing::catalog_store::change::code) observers_.invalidate_results(database_);
 }
 
+task<> catalog_reader::store_rows(const fetched_rows& rows, routing::revision read_at)
+{
+    database_catalog::entry_list entries;
+    auto yield_at = clock::now() + std::chrono::milliseconds{2};
+    for (const auto& [key, found] : rows) {
+        entries.emplace_back(key, routing::make_entry(key, found, catalog_.peek(key)));
+        if (clock::now() < yield_at) continue;
+        // Parsing definitions is slow, so let this worker's sessions run.
+        (void)co_await connection_.pause(std::chrono::milliseconds{1});
+        yield_at = clock::now() + std::chrono::milliseconds{2};
+    }
+    store(std::move(entries), read_at);
+}
+
 task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request,
                                                    std::vector<entry_key> keys)
 {
@@ -265,6 +289,7 @@ task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request
                                    return catalog_.peek(each) != nullptr;
                                });
     if (auto failure = co_await connect(request, wants_primary)) co_return failure;
+    const auto new_table = first_new_table(catalog_, keys);
     fetched_rows rows;
     for (auto& each : keys) rows.try_emplace(std::move(each));
     const auto checked_count = check_ ? std::min(check_->keys.size(), check_batch_max) : 0;
@@ -284,19 +309,37 @@ task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request
                                std::chrono::floor<std::chrono::milliseconds>(length).count()),
                    "Statements that wait longer than catalog_wait_timeout go to the primary.");
     }
-    database_catalog::entry_list entries;
-    auto yield_at = clock::now() + std::chrono::milliseconds{2};
-    for (const auto& [key, found] : rows) {
-        entries.emplace_back(key, routing::make_entry(key, found, catalog_.peek(key)));
-        if (clock::now() < yield_at) continue;
-        // Parsing definitions is slow, so let this worker's sessions run.
-        (void)co_await connection_.pause(std::chrono::milliseconds{1});
-        yield_at = clock::now() + std::chrono::milliseconds{2};
-    }
-    store(std::move(entries), read_at);
+    co_await store_rows(rows, read_at);
     if (check_) check_->keys.resize(check_->keys.size() - checked_count);
     request.space->failure_count = 0;
+    if (new_table != 0 && node_ == home_.view->primary &&
+        catalog_.note_new_table(catalog_bytes_max(*home_.settings)))
+        co_await read_ahead(request.space, new_table);
     co_return std::nullopt;
+}
+
+/// Reads tables near `table` that the cache lacks, because a query costs much more than one of its
+/// rows. No request depends on them, so a failure only closes the connection.
+task<> catalog_reader::read_ahead(routing::catalog_namespace_ptr space, routing::oid table)
+{
+    constexpr std::size_t key_count_max = 192;  // three for each table
+    const auto began = clock::now();
+    std::vector<table_name> tables;
+    if (co_await fetch_nearby_tables(connection_, table, tables)) co_return;
+    fetched_rows rows;
+    for (const auto& [object, name] : tables) {
+        if (rows.size() >= key_count_max) break;
+        for (const auto& key : {entry_key{entry_kind::relation_name, 0, name},
+                                entry_key{entry_kind::relation, object},
+                                entry_key{entry_kind::relation_writes, object}}) {
+            if (!catalog_.peek(key)) rows.try_emplace(key);
+        }
+    }
+    const auto read_at = catalog_.revision();
+    outcome failure;
+    if (!rows.empty()) failure = co_await fetch_rows(connection_, *space, rows);
+    observers_.counters.count_internal(query_purpose::catalog_lookup, clock::now() - began);
+    if (!failure) co_await store_rows(rows, read_at);
 }
 
 void catalog_reader::fail(const lookup_request& request, const internal_connection::error& failure)
@@ -329,7 +372,7 @@ void catalog_reader::fail(const lookup_request& request, const internal_connecti
     if (checks_.empty()) check_.reset();
 }
 
-/// Makes one round trip. Returns false if there is nothing to do.
+/// Sends the next batch of queries. Returns false if there is nothing to do.
 task<bool> catalog_reader::step()
 {
     take_requests();

@@ -59,6 +59,8 @@ private:
     runtime::task<outcome> begin_check(const lookup_request& request);
     runtime::task<outcome> read(const lookup_request& request,
                                 std::vector<routing::entry_key> keys);
+    runtime::task<> read_ahead(routing::catalog_namespace_ptr space, routing::oid table);
+    runtime::task<> store_rows(const fetched_rows& rows, routing::revision read_at);
     bool skip_unreadable(const internal_connection::error& failure, const fetched_rows& rows,
                          routing::revision read_at);
     void store(database_catalog::entry_list entries, routing::revision read_at);

@@ -47,7 +47,7 @@ routing::revision database_catalog::invalidate(ddl_scope scope, bool is_ddl)
 {
     const auto now = ++revision_;
     store_.invalidate(scope, now, is_ddl);
-    stale_miss_count_ = 0;
+    stale_miss_count_ = new_table_count_ = 0;
     return now;
 }
 
@@ -60,7 +60,7 @@ void database_catalog::changed(ddl_scope scope, routing::name_mask names)
         store_.invalidate(names, ++revision_);
         if (scope > ddl_scope::functions) store_.invalidate_environment(revision_);
     }
-    stale_miss_count_ = 0;
+    stale_miss_count_ = new_table_count_ = 0;
     altered_at_ = changed_at_ = revision_.load();
     ++generation;
     change_time_ = clock::now();
@@ -153,6 +153,7 @@ void database_catalog::begin_check(check& new_check)
         paths_read_from_ = new_check.began;
     }
     new_check.keys = store_.begin_check(new_check.since);
+    new_table_count_ = 0;
     if (is_confirmed(clock::now())) return;
     if (new_check.since != 0) required_revision_ = invalidate(ddl_scope::database);
     confirm(new_check);
@@ -196,6 +197,17 @@ void database_catalog::add_stale(std::vector<routing::entry_key>& keys)
     constexpr std::size_t miss_count_min = 8;
     constexpr std::size_t batch_size = 256;
     if (++stale_miss_count_ > miss_count_min) store_.add_stale(batch_size, keys);
+}
+
+bool database_catalog::note_new_table(std::size_t bytes_max)
+{
+    // A batch costs the server about as much as these lookups have. Its unused entries last only
+    // until the next check, so lookups before the last one do not count.
+    constexpr std::size_t lookup_count_min = 4;
+    const std::lock_guard guard{mutex_};
+    if (++new_table_count_ < lookup_count_min) return false;
+    new_table_count_ = 0;
+    return store_.bytes() < bytes_max / 2;
 }
 
 routing::catalog_store::change database_catalog::put(entry_list entries, routing::revision read_at,

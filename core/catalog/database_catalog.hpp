@@ -145,6 +145,9 @@ public:
     routing::entry_ptr peek(const routing::entry_key& key) const;
     /// Adds stale entries that are likely to be needed soon, once several have been missed.
     void add_stale(std::vector<routing::entry_key>& keys);
+    /// Counts a lookup of a table that the cache has never held. Returns true if there have been so
+    /// many that further tables are worth reading ahead, and the cache has room for them.
+    bool note_new_table(std::size_t bytes_max);
     using entry_list = std::vector<std::pair<routing::entry_key, routing::entry_ptr>>;
     /// Stores entries, and returns the most serious change. If there is one, `before_use` runs
     /// before any session can see them.
@@ -177,6 +180,7 @@ private:
     routing::catalog_store store_;
     routing::revision all_changed_at_ = 0;  // the last change that may concern any name
     std::size_t stale_miss_count_ = 0;      // since the last invalidation
+    std::size_t new_table_count_ = 0;       // since the last invalidation, check or read-ahead
     // A snapshot of the primary from before every fresh entry was read.
     std::string snapshot_;
     routing::effect_check::counters counters_;

@@ -18,6 +18,9 @@ extern const std::string_view search_path;
 extern const std::string_view type_names;
 extern const std::string_view types;
 
+// This returns an OID and a name.
+extern const std::string_view nearby_tables;
+
 // These return one column.
 extern const std::string_view dblink_connections;
 extern const std::string_view effect_check;

@@ -285,6 +285,40 @@ def test_a_new_tenant_costs_one_lookup_and_then_nothing(cluster):
     play(cluster, run_case, TRANSACTIONS, load_balance_after_set_config="on", defer_begin="off")
 
 
+def test_the_tables_of_a_schema_are_read_ahead(cluster):
+    def run_case(stage):
+        reads = make_tables(stage, 40)
+        meter = Meter(stage)
+        client = warm_client(stage)
+        with meter.counting() as cost:
+            meter.run(client, *reads, *(f"UPDATE k{n} SET v = 1" for n in range(40)))
+        assert 0 < sum("pgtorii: relations" in each for each in cost.statements) <= 6, cost
+        assert "public.k39" in outcome(client, "EXPLAIN (ROUTE) TABLE k39")
+
+    play(cluster, run_case, UNCACHED, catalog_wait_timeout="10s")
+
+
+def test_ddl_outdates_a_table_that_was_read_ahead(cluster):
+    def run_case(stage, is_direct):
+        def is_noticed() -> bool:
+            return outcome(client, "SELECT inet_server_port(), count(*) FROM k9") == f"{cluster.primary.port},0"
+
+        reads = make_tables(stage, 10)
+        client = stage.client()
+        mark = cluster.primary.log.mark()
+        run(client, *reads[:9])
+        cluster.primary.log.wait_for("pgtorii: nearby_tables", mark)
+        view = "DROP TABLE k9; CREATE VIEW k9 AS SELECT FROM pg_advisory_xact_lock(1) LIMIT 0"
+        run(stage.direct() if is_direct else client, view)
+        cluster.wait_for_replay()
+        if is_direct:
+            harness.wait_until(is_noticed, "the catalog check has found the view")
+        assert is_noticed()
+
+    play(cluster, run_case, TRANSACTIONS, {"through pgtorii": (False,), "elsewhere": (True,)},
+         catalog_check_interval="2s")
+
+
 def test_a_small_relcache_size_does_not_repeat_lookups(cluster):
     def run_case(stage):
         reads = make_tables(stage, 20)
