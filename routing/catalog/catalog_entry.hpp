@@ -94,6 +94,7 @@ struct any_relation_entry {
     code_summary writes;  ///< The other stored expressions.
     std::vector<writes_entry::action> triggers;
     std::vector<std::string> owners;  ///< The roles that run the actions of foreign keys.
+    std::size_t code_count = 0;       ///< About how many expressions and triggers were examined.
 };
 
 struct function_entry {

@@ -156,6 +156,7 @@ std::size_t read_rows(row_list rows, oid object, writes_entry& out)
 std::size_t read_rows(row_list rows, oid object, any_relation_entry& out)
 {
     constexpr std::size_t row_count_max = 1000;  // each may be a function to look up
+    for (const auto& row : rows) out.code_count += leading_oid(row.version);
     if (rows.size() > row_count_max ||
         !std::ranges::contains(rows, "complete", &catalog_row::what)) {
         out.reads.effects = effect::unknown;

@@ -32,6 +32,14 @@ void for_each_mask_index(name_mask names, auto use)
     }
 }
 
+/// Returns how much it costs to read an entry, in partitions. A stored expression costs as much.
+std::size_t read_cost(const catalog_entry& entry)
+{
+    if (const auto* const all = entry.as<any_relation_entry>()) return all->code_count;
+    const auto* const relation = entry.as<relation_entry>();
+    return relation ? relation->table_count : 0;
+}
+
 bool gains_match(const catalog_entry& before, const catalog_entry& after)
 {
     const auto* const old_name = before.as<name_entry>();
@@ -96,12 +104,11 @@ bool catalog_store::postpone_read(const entry_key& key, bool is_for_ddl)
     // statement calls this function about five times.
     constexpr std::size_t tables_per_call = 10;
     auto& stored = entries_.at(key);
-    const auto* const relation = stored.entry->as<relation_entry>();
+    const auto cost = read_cost(*stored.entry);
     const std::size_t reads = is_for_ddl ? stored.read_count : stored.unchanged_count;
-    if (!relation || relation->table_count < table_count_min || reads < read_count_min ||
-        reads * relation->table_count <= table_read_count_min)
+    if (cost < table_count_min || reads < read_count_min || reads * cost <= table_read_count_min)
         return false;
-    return ++stored.postponed_count <= relation->table_count / tables_per_call;
+    return ++stored.postponed_count <= cost / tables_per_call;
 }
 
 bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)

@@ -29,9 +29,10 @@ public:
     /// Whatever was read since then is fresh for the request, so constant DDL cannot starve it.
     found use(const entry_key& key, revision min_revision);
     /// Returns true if a statement should run with unknown effects instead of having a stale
-    /// relation read again. That applies to a large partition tree that keeps turning out
-    /// unchanged, or that a series of DDL keeps changing. It ends when checking the effects of such
-    /// statements afterwards has cost as much as the lookup would.
+    /// entry read again. That applies to a large partition tree, or to the code of very many
+    /// relations, that keeps turning out unchanged, or that a series of DDL keeps changing. It ends
+    /// when checking the effects of such statements afterwards has cost as much as the lookup
+    /// would.
     bool postpone_read(const entry_key& key, bool is_for_ddl);
     /// Returns the revision of the last periodic check. It suffices for entries that DDL cannot
     /// change in a way that alters a statement's effects.

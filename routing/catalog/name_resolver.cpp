@@ -93,7 +93,9 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
 /// which is always looked up after it.
 bool name_resolver::is_postponed(const entry_key& key)
 {
-    if (key.kind != entry_kind::relation && key.kind != entry_kind::relation_writes) return false;
+    if (key.kind != entry_kind::relation && key.kind != entry_kind::relation_writes &&
+        key.kind != entry_kind::any_relation)
+        return false;
     if (std::ranges::count(postponed_, key.object) > 0) return true;
     if (!store_.postpone_read(key, is_ddl_)) return false;
     postponed_.push_back(key.object);

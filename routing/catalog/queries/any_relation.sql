@@ -11,7 +11,8 @@ WITH code AS (
         UNION ALL
         SELECT CASE WHEN contype = 'f' THEN 'cascade' WHEN contypid = 0 THEN 'write' ELSE 'read' END, conrelid,
                conbin::text, 0, ''
-        FROM pg_constraint WHERE oid >= 16384 AND (conbin IS NOT NULL OR concat(confdeltype, confupdtype) ~ '[cnd]')
+        FROM pg_constraint
+        WHERE oid >= 16384 AND (conbin IS NOT NULL OR confdeltype IN ('c', 'n', 'd') OR confupdtype IN ('c', 'n', 'd'))
         UNION ALL
         SELECT 'write', indrelid, concat(indexprs, indpred), 0, ''
         FROM pg_index WHERE indexrelid >= 16384 AND coalesce(indexprs, indpred) IS NOT NULL
@@ -26,19 +27,28 @@ WITH code AS (
         UNION ALL
         SELECT 'read', 0, concat(typdefaultbin, ' :funcid ', typinput::oid), 0, ''
         FROM pg_type WHERE oid >= 16384 AND (typinput::oid >= 16384 OR typdefaultbin IS NOT NULL)
-    ) AS c (what, relation, tree, function, events) LIMIT 20001)
-SELECT DISTINCT '', r.*, '', ''
-FROM code, LATERAL (
-    SELECT (SELECT relowner FROM pg_class WHERE oid = relation AND relpersistence <> 't'
-                AND (relkind <> 'm' OR what <> 'read')) AS owner OFFSET 0) AS c, LATERAL (
-    SELECT CASE WHEN what = 'read' THEN 'read' ELSE 'write' END, substring(left(call, 10) FROM '^[0-9]+')::oid, ''
-    FROM unnest((string_to_array(replace(tree, 'fnoid ', 'funcid '), 'funcid '))[2:]) AS call
-    UNION ALL SELECT what, function, events WHERE function >= 16384
-    UNION ALL SELECT what, 0, pg_get_userbyid(owner)::text WHERE what = 'cascade'
+    ) AS c (what, relation, tree, function, events) LIMIT 20001
+), size AS (
+    SELECT count(*) FROM code
+), calls (what, label, call, name, relation) AS (
+    SELECT what, CASE WHEN what = 'read' THEN 'read' ELSE 'write' END,
+           split_part(unnest((string_to_array(replace(tree, 'fnoid ', 'funcid '), 'funcid '))[2:]), ' ', 1), '', relation
+    FROM code
+    UNION ALL SELECT what, what, function::text, events, relation FROM code WHERE function >= 16384
     UNION ALL
-    SELECT 'opaque', 0, '' WHERE what = 'opaque' OR strpos(tree, concat(':relid ', 'pg_settings'::regclass::oid, ' ')) > 0
-    OFFSET 0) AS r
-WHERE relation = 0 OR owner IS NOT NULL
+    SELECT what, what, '0', pg_get_userbyid((SELECT relowner FROM pg_class WHERE oid = relation))::text, relation
+    FROM code WHERE what = 'cascade'
+    UNION ALL
+    SELECT what, 'opaque', '0', '', relation FROM code
+    WHERE what = 'opaque' OR strpos(tree, (SELECT concat(':relid ', 'pg_settings'::regclass::oid, ' '))) > 0)
+-- Thousands of relations have the same few calls, so they are grouped first. One permanent relation suffices.
+SELECT DISTINCT '', label, substring(left(call, 10) FROM '^[0-9]+')::oid, name, '', ''
+FROM (
+    SELECT call COLLATE "C", name COLLATE "C", what COLLATE "C", label COLLATE "C", array_agg(relation) AS relations
+    FROM calls WHERE (SELECT count <= 20000 FROM size) GROUP BY 1, 2, 3, 4 OFFSET 0) AS grouped
+WHERE (SELECT true FROM unnest(relations) AS relation
+       WHERE relation = 0 OR (SELECT relpersistence <> 't' AND (relkind <> 'm' OR what <> 'read')
+                              FROM pg_class WHERE oid = relation) LIMIT 1)
 UNION ALL (
     SELECT '', 'sequence', oid, '', '', '' FROM pg_class
     WHERE relkind = 'S' AND relpersistence <> 't' AND oid IN (
@@ -46,4 +56,5 @@ UNION ALL (
         WHERE refclassid = 'pg_class'::regclass AND classid IN ('pg_rewrite'::regclass, 'pg_policy'::regclass))
     ORDER BY oid LIMIT 1)
 UNION ALL
-SELECT '', CASE WHEN count(*) > 20000 THEN 'too many' ELSE 'complete' END, 0, '', '', '' FROM code
+-- The last column tells how expensive this query is. It is rounded, because it is part of the entry's version.
+SELECT '', CASE WHEN count > 20000 THEN 'too many' ELSE 'complete' END, 0, '', '', (count / 1000 * 1000)::text FROM size

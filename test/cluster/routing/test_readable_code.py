@@ -179,3 +179,21 @@ def test_a_computed_name_may_be_that_of_a_new_or_temporary_view(cluster):
             expect(client, where + "SHOW work_mem", "777kB")
 
     play(cluster, run_case, SESSIONS | TRANSACTIONS, {"permanent": ("",), "temporary": ("TEMP",)}, **NO_CATALOG_CHECKS)
+
+
+def test_frequent_ddl_does_not_read_the_code_of_all_relations_each_time(cluster):
+    def run_case(stage):
+        columns = ",".join(f"c{n} int DEFAULT 0" for n in range(1000))
+        stage.define(COUNTER_TABLE + function("EXECUTE format('TABLE %I', name) INTO r")
+                     + "".join(f"CREATE TABLE wide{n} ({columns});" for n in range(4)))
+        client, other = stage.client(), stage.client()
+        mark = cluster.primary.log.mark()
+        for n in range(20):
+            run(client, f"CREATE TABLE new{n} ()", "SELECT f('t')")
+        assert 0 < len(cluster.primary.statements(mark, "pgtorii: any_relation")) < 10
+        run(client, "CREATE VIEW w AS SELECT length(set_config('work_mem', '777kB', false))", "SELECT f('w')")
+        for where in ("", ON_PRIMARY):
+            expect(other, where + "SHOW work_mem", stage.oracle("SHOW work_mem"))
+            expect(client, where + "SHOW work_mem", "777kB")
+
+    play(cluster, run_case, SESSIONS | TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
