@@ -126,6 +126,13 @@ constexpr parameter relation_cache_and_misc_rows[] = {
         .range(100, 86400000)
         .at_reload()
         .ours(),
+    row<&settings::catalog_read_ahead>(
+        "catalog_read_ahead", "off",
+        "Reads the definitions of nearby tables after several lookups of new ones. DDL on a direct "
+        "connection can then go unnoticed until the next check, even on a table that has not been "
+        "used yet.")
+        .at_reload()
+        .ours(),
 };
 
 constexpr section caches_sections[] = {

@@ -436,6 +436,7 @@ struct settings {
     std::chrono::seconds repair_memory_expire{};  ///< Zero: never.
     std::chrono::milliseconds catalog_wait_timeout{};
     std::chrono::milliseconds catalog_check_interval{};
+    bool catalog_read_ahead{};
     config::pool_mode pool_mode{};
     string_list user_pool_mode_list;      ///< "name:mode"; comes before the next.
     string_list database_pool_mode_list;  ///< "name:mode"; comes before pool_mode.

@@ -312,7 +312,7 @@ task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request
     co_await store_rows(rows, read_at);
     if (check_) check_->keys.resize(check_->keys.size() - checked_count);
     request.space->failure_count = 0;
-    if (new_table != 0 && node_ == home_.view->primary &&
+    if (new_table != 0 && home_.settings->catalog_read_ahead && node_ == home_.view->primary &&
         catalog_.note_new_table(catalog_bytes_max(*home_.settings)))
         co_await read_ahead(request.space, new_table);
     co_return std::nullopt;

@@ -285,17 +285,18 @@ def test_a_new_tenant_costs_one_lookup_and_then_nothing(cluster):
     play(cluster, run_case, TRANSACTIONS, load_balance_after_set_config="on", defer_begin="off")
 
 
-def test_the_tables_of_a_schema_are_read_ahead(cluster):
-    def run_case(stage):
+def test_the_tables_of_a_schema_are_read_ahead_only_on_request(cluster):
+    def run_case(stage, least, most):
         reads = make_tables(stage, 40)
         meter = Meter(stage)
         client = warm_client(stage)
         with meter.counting() as cost:
             meter.run(client, *reads, *(f"UPDATE k{n} SET v = 1" for n in range(40)))
-        assert 0 < sum("pgtorii: relations" in each for each in cost.statements) <= 6, cost
+        assert least <= sum("pgtorii: relations" in each for each in cost.statements) <= most, cost
         assert "public.k39" in outcome(client, "EXPLAIN (ROUTE) TABLE k39")
 
-    play(cluster, run_case, UNCACHED, catalog_wait_timeout="10s")
+    play(cluster, run_case, UNCACHED, {"on": (1, 6)}, catalog_wait_timeout="10s", catalog_read_ahead="on")
+    play(cluster, run_case, TRANSACTIONS, {"by default": (40, 80)}, catalog_wait_timeout="10s")
 
 
 def test_ddl_outdates_a_table_that_was_read_ahead(cluster):
@@ -316,7 +317,7 @@ def test_ddl_outdates_a_table_that_was_read_ahead(cluster):
         assert is_noticed()
 
     play(cluster, run_case, TRANSACTIONS, {"through pgtorii": (False,), "elsewhere": (True,)},
-         catalog_check_interval="2s")
+         catalog_check_interval="2s", catalog_read_ahead="on")
 
 
 def test_a_small_relcache_size_does_not_repeat_lookups(cluster):
