@@ -91,7 +91,7 @@ task<served_segment> serve_segment(session_state& session, server_connection& se
     auto& client = session.client;
     const served_segment nothing{&server, false};
     const served_segment stopped{&server, true};
-    session.work().request.has_waited = false;
+    session.work().request.has_waited = session.work().request.may_wait_for_replay = false;
     if (has_pending_state_change(session.work(), server) &&
         !co_await await_segment_replies(session, server))
         co_return stopped;

@@ -29,7 +29,7 @@ inline void begin_routing(session_state& session, std::size_t ahead_bytes = 0)
 {
     auto& request = session.work().request;
     request.has_waited = request.has_chosen_node = request.has_checked_state =
-        request.has_checked_memcached = false;
+        request.has_checked_memcached = request.may_wait_for_replay = false;
     request.catalog_revision = session.client.catalog().revision();
     session.causal.take_ticket(session.record.tracker, ahead_bytes);
 }

@@ -2,6 +2,7 @@
 
 #include "core/session/route/balancer.hpp"
 
+#include "core/session/route/route.hpp"
 #include "test/unit/core/session/stage_fixture.hpp"
 
 #include <catch2/catch.hpp>
@@ -297,7 +298,8 @@ TEST_CASE("Only reads that could as well go to the primary stop waiting when pol
     REQUIRE(waits_for_replay(test.session));
     while (test.board().admit_optional_wait(test.session.now()))
         test.board().note_extra_sample(test.session.now());
-    test.session.work().request.may_wait_for_replay = is_waiting;
+    test.session.work().request.may_wait_for_replay = true;
+    if (!is_waiting) begin_routing(test.session);
     CHECK(waits_for_replay(test.session) == waits);
 }
 
