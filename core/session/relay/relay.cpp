@@ -214,16 +214,19 @@ task<> retry(session_state& session, relay_state& state, const request_framing& 
 
 /// Returns true, and drops the lost connection, if the request is to be retried: the client has
 /// seen no reply, and the server is down or had rejected the request. If only the connection has
-/// ended, the statement or an administrator may be the cause, so there is no retry.
+/// ended, the statement or an administrator may be the cause, so there is no retry. The exception
+/// is a standby that has not even completed the BEGIN before a read.
 task<bool> may_retry_after_loss(session_state& session, server_connection& server)
 {
     auto& work = session.work();
     // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
-    const bool is_down =
+    const bool has_not_begun = work.progress.has_sent_standby_begin && !work.lost_error;
+    const bool is_blameless =
         work.retry_buffer.can_retry() &&
-        co_await is_gone_after_probe(session.client, session.checkout, server.node());
-    if (session.client.is_over() || (!is_down && !work.retry_buffer.is_due())) co_return false;
+        (has_not_begun ||
+         co_await is_gone_after_probe(session.client, session.checkout, server.node()));
+    if (session.client.is_over() || (!is_blameless && !work.retry_buffer.is_due())) co_return false;
     work.retry_buffer.schedule();
     drop_connection(session, server);
     co_return true;

@@ -522,6 +522,9 @@ std::optional<std::size_t> scan_replies(session_state& session, server_connectio
         }
         if (reply.consumer == consumer::prelude && header->type == 'E') [[unlikely]] {
             if (reply.is_fatal) (void)on_error(session, server, body, reply);
+            // The cancel request was meant for the read, which the primary runs next.
+            client.wants_cancel |= work.progress.has_sent_standby_begin &&
+                                   protocol::read_error(body).sqlstate == "57014";
             return std::nullopt;
         }
         if (work.retry_buffer.can_retry() && prevents_retry(header->type) &&

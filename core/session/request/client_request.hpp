@@ -299,6 +299,7 @@ public:
     bool awaits_bind = false;         ///< The Bind is yet to come, and the cache may answer it.
     bool has_commit_mark = false;     ///< resolve_commits has added a transaction ID query.
     bool has_sent_deferred_begin = false;  ///< A deferred BEGIN was sent before the request.
+    bool has_sent_standby_begin = false;   ///< So was a standby's BEGIN.
     bool has_sent_reset = false;           ///< So was a reset; see queue_reset().
     bool is_reset_undoable = false;        ///< It is part of the request's transaction.
     bool has_sent_discard = false;         ///< It includes a DISCARD SEQUENCES, which may fail.

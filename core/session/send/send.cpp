@@ -278,7 +278,10 @@ void send_request(session_state& session, server_connection& server, const reque
     server.last_request_at = session.now();
     if (resets) queue_reset(session, server);
     if (begins) queue_begin(session, server);
-    if (joins) queue_begin_statement(session, server, true);
+    if (joins) {
+        queue_begin_statement(session, server, true);
+        work.progress.has_sent_standby_begin = true;
+    }
 
     if (framing.type == request_framing::kind::query) {
         send_query(session, server, framing, bytes);

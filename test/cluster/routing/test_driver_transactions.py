@@ -93,6 +93,34 @@ def test_begin_reaches_a_standby_together_with_the_first_read(cluster):
             assert all(b"FROM counter" in piece for piece in begins), begins
 
 
+class Saboteur(Relay):
+    """Drops the connection at the next BEGIN, or changes that command into `replacement`."""
+
+    is_armed = False
+    replacement = b""
+
+    def altered(self, data: bytes) -> bytes:
+        if not self.is_armed or b"BEGIN READ ONLY" not in data:
+            return data
+        self.is_armed = False
+        if not self.replacement:
+            raise ConnectionResetError
+        return data.replace(b"BEGIN READ ONLY", self.replacement)
+
+
+def test_a_read_goes_to_the_primary_if_its_begin_fails_on_the_standby(cluster):
+    read = "SELECT inet_server_port() FROM counter"
+    for mode, replacement in itertools.product(MODES, (b"", b"SELECT 10 / 0.0")):
+        with Saboteur(target=cluster.standbys[0].port) as standby, \
+                client_of(cluster, pool_mode=mode, backend_port1=standby.port) as client:
+            for _ in range(2):
+                assert ports(client.ask(batch("BEGIN READ ONLY", read, "COMMIT"))) == [cluster.standbys[0].port]
+            standby.is_armed, standby.replacement = True, replacement
+            assert ports(client.ask(batch("BEGIN READ ONLY", read))) == [cluster.primary.port]
+            assert client.query("SHOW transaction_read_only").one == "on"
+            assert client.query("COMMIT").tags == ["COMMIT"]
+
+
 def test_a_batch_stays_on_the_primary_by_default(cluster):
     with client_of(cluster, load_balance_driver_transactions=None) as client:
         assert ports(client.ask(batch("BEGIN READ ONLY", READ))) == [cluster.primary.port]
