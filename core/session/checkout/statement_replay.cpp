@@ -135,9 +135,10 @@ void replay_statement(session_state& session, server_connection& server,
         out.run("DO $$BEGIN RAISE 'cached plan must not change result type'"
                 " USING ERRCODE = '0A000'; END$$");
     }
-    // A procedure can commit only as the first statement of its transaction.
+    // A procedure can commit, and VACUUM can run, only as the first statement of its transaction.
     if (begins_transaction && !switching.apply.empty() && statement.facts &&
-        statement.facts->first().kind == statement_kind::call)
+        (statement.facts->first().kind == statement_kind::call ||
+         may_need_own_request(statement.facts->first())))
         out.run("BEGIN").run("COMMIT");
     out.send();
     server.statements[name] = placed_statement::replayed(statement);

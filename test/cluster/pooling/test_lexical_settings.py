@@ -148,6 +148,14 @@ def test_prepared_ddl_keeps_its_text(cluster):
         assert stage.oracle('TABLE "é"') == ""
 
 
+def test_a_prepared_vacuum_runs_after_a_change_of_encoding(cluster):
+    with Stage(cluster, ONE_CONNECTION) as stage:
+        client, other = stage.client(), stage.client()
+        run(client, 'CREATE TABLE "ü" ()', named('VACUUM "ü"'), LATIN1)
+        run(other, "DEALLOCATE ALL")
+        run(client, RUN_NAMED)
+
+
 def test_random_changes_of_lexical_settings(cluster):
     changes = [LATIN1, UTF8, "RESET client_encoding", "RESET ALL", "SET app.v = 'é'", "SET app.w = 'é'",
                "SET app.w = plain", "SET search_path = 'é'", 'SET ROLE "é"', "RESET ROLE", "RESET app.v /* é */",
