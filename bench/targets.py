@@ -242,6 +242,9 @@ KINDS = (
     Kind("pgtorii-init", "pgtorii, init", _pgtorii_init, SECURE_REFERENCE, skips=NO_TLS),
     Kind("pgtorii-init-8", "pgtorii, init, 8 workers", lambda site: _pgtorii_init(site, "worker_threads = 8\n"),
          SECURE_REFERENCE, only=("simple-1", "simple", "simple-64")),
+    Kind("pgtorii-init-primary", "pgtorii, init, primary only",
+         lambda site: _pgtorii_init(site, "load_balance_mode = off\ncausal_reads = off\n"), SECURE_REFERENCE,
+         only=("read-write", "tryton", "directus", "spring")),
     Kind(SECURE_TRANSACTION_REFERENCE, "PgBouncer, secure, transaction",
          lambda site: _pgbouncer(site, "transaction", True), SECURE_TRANSACTION_REFERENCE,
          stop_signal=signal.SIGTERM, shares_links=True, skips=NO_TLS),
@@ -287,7 +290,7 @@ KINDS = (
     Kind("pgtorii-default", "pgtorii", lambda site: _pgtorii(site, 0)),
 )
 GROUPS = {
-    "session": (SECURE_REFERENCE, "pgtorii-init", "pgtorii-init-8"),
+    "session": (SECURE_REFERENCE, "pgtorii-init", "pgtorii-init-8", "pgtorii-init-primary"),
     "transaction": (SECURE_TRANSACTION_REFERENCE, "pgbouncer-secure-control", "pgtorii-init-transaction"),
     "plain": (TRANSACTION_REFERENCE, "pgbouncer-control", "pgtorii-one-server-transaction",
               "pgtorii-one-server-resolve"),
