@@ -221,11 +221,10 @@ task<bool> may_retry_after_loss(session_state& session, server_connection& serve
     auto& work = session.work();
     // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
-    const bool has_not_begun = work.progress.has_sent_standby_begin && !work.lost_error;
-    const bool is_blameless =
-        work.retry_buffer.can_retry() &&
-        (has_not_begun ||
-         co_await is_gone_after_probe(session.client, session.checkout, server.node()));
+    bool is_blameless = work.retry_buffer.can_retry();
+    if (is_blameless && (!work.progress.has_sent_standby_begin || work.lost_error))
+        is_blameless =
+            co_await is_gone_after_probe(session.client, session.checkout, server.node());
     if (session.client.is_over() || (!is_blameless && !work.retry_buffer.is_due())) co_return false;
     work.retry_buffer.schedule();
     drop_connection(session, server);
