@@ -462,6 +462,7 @@ bool joins_with_request(const session_state& session, const server_connection& s
            transaction.status() == 'T' && !transaction.is_in_request() &&
            server.node() != session.checkout.main_node() && server.status == 'I' &&
            !server.residue.has(residue::read_transaction) &&
+           !server.residue.has(residue::closing) &&
            server.isolation == connection_isolation::read_committed;
 }
 

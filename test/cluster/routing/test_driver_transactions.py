@@ -121,6 +121,34 @@ def test_a_read_goes_to_the_primary_if_its_begin_fails_on_the_standby(cluster):
             assert client.query("COMMIT").tags == ["COMMIT"]
 
 
+class SlowTerminator(Relay):
+    """Follows the next reply to ROLLBACK with 57P01, but closes the connection only at the next BEGIN."""
+
+    is_armed = False
+    has_terminated = False
+
+    def altered(self, data: bytes) -> bytes:
+        if self.is_armed and b"ROLLBACK\0Z" in data:
+            self.is_armed, self.has_terminated = False, True
+            return data + wire.message(b"E", b"SFATAL\0VFATAL\0C57P01\0Mterminating connection\0\0")
+        if self.has_terminated and b"BEGIN READ ONLY" in data:
+            self.has_terminated = False
+            raise ConnectionResetError
+        return data
+
+
+def test_a_standby_connection_that_was_terminated_between_transactions_fails_no_read(cluster):
+    transaction = batch("BEGIN READ ONLY", "SELECT n FROM counter", "COMMIT")
+    with SlowTerminator(target=cluster.standbys[0].port) as standby, \
+            client_of(cluster, backend_port1=standby.port) as client:
+        client.ask(transaction)
+        standby.is_armed = True
+        client.ask(transaction)
+        harness.wait_until(lambda: not standby.is_armed, "the standby has rolled back")
+        for _ in range(2):
+            assert client.ask(transaction).error is None
+
+
 def test_a_batch_stays_on_the_primary_by_default(cluster):
     with client_of(cluster, load_balance_driver_transactions=None) as client:
         assert ports(client.ask(batch("BEGIN READ ONLY", READ))) == [cluster.primary.port]
