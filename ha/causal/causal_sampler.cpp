@@ -65,8 +65,13 @@ void causal_sampler::add_deferred_ticket()
 void causal_sampler::step(clock::time_point now)
 {
     for (;;) {
-        if (board_.take_want()) last_call_ = now;
+        if (board_.take_want()) {
+            last_call_ = now;
+            full_rate_until_ = std::max(full_rate_until_, now + use_lifetime);
+        }
         read_requests(now);
+        if (!is_awake_)
+            full_rate_until_ = std::max(full_rate_until_, now + polls_after_want * poll_);
         is_awake_ = is_needed(now);
         if (is_awake_) return board_.stay_awake();
         if (board_.fall_asleep(requested_)) return;
@@ -88,6 +93,20 @@ bool causal_sampler::is_needed(clock::time_point now) const
     if (now >= *last_call_ + lifetime_) return false;
     return has_open_ticket() ||
            std::ranges::any_of(nodes_, [this](const record& node) { return is_behind(node); });
+}
+
+void causal_sampler::read_use(int node, clock::time_point now)
+{
+    if (!board_.take_use(node)) return;
+    nodes_.at(static_cast<std::size_t>(node)).was_used = true;
+    full_rate_until_ = std::max(full_rate_until_, now + use_lifetime);
+}
+
+/// A standby is asked only while it is behind, so its questions follow the rate of the primary's.
+clock::duration causal_sampler::interval(const record& node, clock::time_point now) const
+{
+    const bool is_slowed = node.is_primary && !is_cluster_wide_ && now >= full_rate_until_;
+    return is_slowed ? polls_after_want * poll_ : poll_;
 }
 
 /// A standby whose next answer could let it serve more reads.
@@ -129,7 +148,8 @@ std::optional<position_question> causal_sampler::begin(int node, clock::time_poi
 {
     if (due(node) > now) return std::nullopt;
     auto& at = nodes_[static_cast<std::size_t>(node)];
-    const bool is_early = now < std::exchange(at.next, now + poll_);
+    read_use(node, now);
+    const bool is_early = now < std::exchange(at.next, now + interval(at, now));
     board_.note_poll();
     read_requests(now);
     if (!has_question(at)) return std::nullopt;
@@ -191,7 +211,8 @@ void causal_sampler::on_disconnected(int node)
 bool causal_sampler::renew(int node, clock::time_point now)
 {
     auto& at = nodes_.at(static_cast<std::size_t>(node));
-    if (!board_.take_use(node) || !is_standby(at)) return false;
+    read_use(node, now);
+    if (!std::exchange(at.was_used, false) || !is_standby(at)) return false;
     at.needs_renewal = true;
     last_call_ = now;
     return true;

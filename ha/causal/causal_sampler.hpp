@@ -32,6 +32,7 @@ struct position_question {
 /// looked at once a poll, and asked only if its answer could change something. Asleep, nothing is
 /// asked until the board wakes it. While a session waits, questions follow each other sooner,
 /// except to a standby that makes no progress. For a hurried ticket the primary is asked at once.
+/// While only writers keep it awake, and no read depends on its results, it polls less often.
 ///
 /// Invariants:
 /// - `covers` is read from the board when a question begins, before its driver sends it: a ticket
@@ -45,6 +46,8 @@ public:
     static constexpr int polls_after_want = 10;
     static constexpr clock::duration want_lifetime = std::chrono::seconds(10);
     static constexpr clock::duration pause_after_failure = std::chrono::milliseconds(500);
+    /// After this time without a read, constant writes are sampled every `polls_after_want` polls.
+    static constexpr clock::duration use_lifetime = std::chrono::seconds(1);
     static constexpr clock::duration hurried_poll = std::chrono::microseconds(500);
 
     explicit causal_sampler(causal_board& board) : board_(board) {}
@@ -93,6 +96,7 @@ private:
         clock::duration previous_lag{};
         bool has_failed = false;
         bool needs_renewal = false;
+        bool was_used = false;  // by a read, since the last renewal
         clock::time_point next = clock::time_point::min();
         clock::time_point hurried_next = clock::time_point::min();  // if a session waits
         clock::duration hurried_interval = hurried_poll;
@@ -101,6 +105,8 @@ private:
     static bool is_standby(const record& node) { return node.is_valid && !node.is_primary; }
     void read_requests(clock::time_point now);
     bool is_needed(clock::time_point now) const;
+    void read_use(int node, clock::time_point now);
+    clock::duration interval(const record& node, clock::time_point now) const;
     bool has_open_ticket() const { return requested_ > history_.newest_ticket(); }
     bool is_behind(const record& node) const;
     bool has_question(const record& node) const;
@@ -125,6 +131,7 @@ private:
     std::uint64_t snapshot_ = 0;         // of the newest sample
     std::uint64_t snapshot_ticket_ = 0;  // of the first sample that had it
     std::optional<clock::time_point> last_call_;
+    clock::time_point full_rate_until_ = clock::time_point::min();
     bool is_awake_ = false;
     bool has_news_ = false;
 };

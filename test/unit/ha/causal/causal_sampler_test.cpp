@@ -357,12 +357,40 @@ TEST_CASE("Optional waits cause few extra samples, unless many reads share each"
     CHECK(at.board.admit_optional_wait(at.now + (are_optional ? wait_budget::period : 0s)));
 }
 
+TEST_CASE("Constant writes are sampled less often while no read depends on them")
+{
+    bench at;
+    std::uint64_t lsn = 100;
+    const auto samples_in = [&](clock::duration length, auto read) {
+        int count = 0;
+        for (const auto end = at.now + length; at.now < end; at.pass(1ms)) {
+            at.board.request();
+            read();
+            for (const int node : {0, 1, 2}) {
+                const auto question = at.turn_of(node);
+                if (question) at.sampler.on_answer(*question, {node == 0 ? ++lsn : lsn, 1});
+                count += question && node == 0 ? 1 : 0;
+            }
+        }
+        return count;
+    };
+    const auto nothing = [] {};
+    CHECK(samples_in(100ms, nothing) == 10);
+    CHECK(samples_in(1s, nothing) == 10);
+    CHECK(samples_in(1s, [&] { at.board.has_replayed(1, 1); }) >= 90);
+    CHECK(samples_in(1s, nothing) == 100);
+    samples_in(200ms, nothing);
+    CHECK(samples_in(1s, nothing) == 10);
+    CHECK(samples_in(1s, [&] { at.board.want(); }) >= 90);
+}
+
 TEST_CASE("A standby makes progress at any lag, and a paused one keeps its ticket")
 {
     const std::uint64_t lag = GENERATE(1U, 100U, 2000U);
     bench at;
     for (std::uint64_t lsn = 1; lsn <= 10'000; ++lsn) {
         REQUIRE(at.board.request() == lsn);
+        at.board.want();
         at.answer(0, {lsn, 1});
         const auto replayed = lsn - std::min(lsn, lag);
         const auto ticket = at.ticket_at({replayed, 1});
