@@ -208,12 +208,15 @@ void standby_upkeep::repoint_standbys()
     }
 }
 
+/// A standby may begin to stream by itself while a follow action runs, which can still seal it and
+/// guard its archive. So only a probe that begins after that action has ended counts.
 void standby_upkeep::finish_repointing(const server_evidence& standby)
 {
     auto& due = state_.nodes[standby.id()].finish_repointing_at;
+    if (is_busy(standby.id()) || !has_passed(due) || !is_fresh(standby, due)) return;
     if (!standby.facts.may_alter_system) {
         record_.edit(standby.id()).needs_repointing = false;
-    } else if (has_passed(due)) {
+    } else {
         due = when_.now + cascade_timeout;
         issue({.what = failover_order::kind::end_follow,
                .node = standby.id(),
@@ -268,8 +271,13 @@ void standby_upkeep::end_order(const running_order& ended)
             message_level::warning,
             fmt::format("could not keep node {} from restoring the old primary's WAL", order.node),
             result.cause, "If it diverges, use pgtorii rejoin or pcp_recovery_node.");
-    if (order.what == end_follow && order.other == record_.primary && result.is_done)
-        record_.edit(order.node).needs_repointing = false;
+    if (order.what == follow) state_.nodes[order.node].finish_repointing_at = when_.now;
+    if (order.what == end_follow && order.other == record_.primary && result.is_done) {
+        if (is_busy(order.node))  // a follow action may have begun meanwhile
+            state_.nodes[order.node].finish_repointing_at = when_.now;
+        else
+            record_.edit(order.node).needs_repointing = false;
+    }
     if (order.what != follow && order.what != restore && order.what != unseal &&
         order.what != unfence && order.what != undo_demotion)
         return;

@@ -49,6 +49,44 @@ TEST_CASE_METHOD(restarting_world, "Demotion: the old primary restarts before th
     check_healed(0);
 }
 
+TEST_CASE_METHOD(restarting_world, "Demotion: repointing outlasts every follow action")
+{
+    using enum failover_order::kind;
+    run_until_stopped();
+    action_times = {{follow, 6s}, {end_follow, 2s}};
+    const auto run_until_promoted = [this] {
+        for (int i = 0; i < 200 && view().primary != 1; ++i) run_for(1ms);
+        REQUIRE(view().primary == 1);
+        run_for(1s);
+    };
+    SECTION("the standby begins to stream by itself, and the action then stops its WAL receiver")
+    {
+        before_action = [this](const failover_order& order) {
+            if (order.what == promote || order.what == follow) db[2].is_cut = true;
+        };
+        run_until_promoted();
+        db[2].is_cut = false;
+        run_for(4s);
+        REQUIRE(db.streams(2));
+        CHECK(record().node(2).needs_repointing);
+        action_times.erase(end_follow);
+        run_for(4s);
+        REQUIRE(db[2].is_cut);
+    }
+    SECTION("the action begins during the cleanup")
+    {
+        action_times[end_follow] = 4s;
+        run_until_promoted();
+        db[2].is_cut = true;
+        run_for(5s);
+    }
+    CHECK(record().node(2).needs_repointing);
+    before_action = {};
+    db[2].is_cut = false;
+    check_healed(1);
+    CHECK_FALSE(record().node(2).needs_repointing);
+}
+
 TEST_CASE_METHOD(restarting_world, "Demotion: it is undone if restart_command restarts nothing")
 {
     SECTION("it fails")

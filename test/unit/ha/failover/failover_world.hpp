@@ -44,6 +44,9 @@ public:
     double script_failure_rate = 0;
     double script_hang_rate = 0;
     double start_failure_rate = 0;  ///< How often restart_command only stops the server.
+    /// How long the actions of a kind take, if not 200 ms. They take effect at their end.
+    std::map<failover_order::kind, clock::duration> action_times;
+    std::function<void(const failover_order&)> before_action;
     bool uses_slots = false;
     bool was_promoted_by_hand = false;
     std::string orders;  ///< The actions that changed a server, as in "promote1 follow2 ".
@@ -233,9 +236,11 @@ private:
     {
         const bool hangs = order.what == failover_order::kind::command && draw() < script_hang_rate;
         if (order.is_restart) restart_order_ = order.id;
-        events_.emplace(now_ + (hangs ? 20s : 200ms), [this, order, epoch = record().epoch,
-                                                       incarnation = incarnation_] {
+        const auto time = action_times.contains(order.what) ? action_times.at(order.what) : 200ms;
+        events_.emplace(now_ + (hangs ? 20s : time), [this, order, epoch = record().epoch,
+                                                      incarnation = incarnation_] {
             if (incarnation != incarnation_ && order.what != failover_order::kind::promote) return;
+            if (before_action) before_action(order);
             auto how = carry_out(order, epoch);
             if (incarnation != incarnation_) return;
             machine_->on_result(order.id, std::move(how));
