@@ -90,9 +90,13 @@ awaitable<order_result> follow_server(const order_target& target, const failover
     if (before.empty()) standby.fail("primary_conninfo is empty");
     const auto timeline = co_await timeline_of_primary(sender);
     // After a switchover the standby is about to switch timelines by itself. Let it, because
-    // commits may be waiting for it.
-    if (timeline && order.seal.empty() && before == conninfo_to(before, to.hostname, to.port))
-        static_cast<void>(co_await standby.wait_for(streams_from_server(to, *timeline), 1s));
+    // commits may be waiting for it. Its WAL receiver reports the new timeline before it has
+    // created the first segment, and until then check_fork() would seal the standby.
+    if (timeline && order.seal.empty() && before == conninfo_to(before, to.hostname, to.port)) {
+        const auto has_switched =
+            streams_from_server(to, *timeline) + " AND " + has_reached_timeline(*timeline);
+        static_cast<void>(co_await standby.wait_for(has_switched, 1s));
+    }
     if (timeline && co_await check_fork(standby, edit, sender, *timeline, order))
         co_return order_result{.cause = standby.result().cause, .is_diverged = true};
     const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");

@@ -58,6 +58,11 @@ awaitable<bool> is_past_fork(sql_action& standby, std::string fork, const failov
 
 }  // namespace
 
+std::string has_reached_timeline(std::uint32_t timeline)
+{
+    return fmt::format("({}) >= {}", standby_timeline_query, timeline);
+}
+
 awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action& primary,
                            std::uint32_t timeline, const failover_order& order)
 {

@@ -4,6 +4,9 @@
 
 namespace pgtorii::ha {
 
+/// Returns an SQL condition: the standby has WAL of `timeline` or of a later one.
+std::string has_reached_timeline(std::uint32_t timeline);
+
 /// Fails `standby` unless its WAL is part of the history of `primary`, which is on `timeline`. A
 /// standby past the fork cannot stream, but its LSN would count as the confirmation of commits. A
 /// standby on another timeline is first stopped from streaming ("sealed"), so that its LSN cannot
