@@ -12,6 +12,7 @@ import time
 import psycopg2
 
 import harness
+import wire
 from hosts import HostedCluster, HostedProxy, Lan
 from test_watchdog_hosts import ADDRESS, PORT, HostedTrio
 from test_witness import ask
@@ -37,6 +38,12 @@ def connect(cluster, address: str = ADDRESS) -> harness.Session:
         return harness.Session(host=address, port=PORT, user="postgres", dbname="postgres")
 
 
+def connect_by_wire(cluster) -> wire.Wire:
+    """For assert_terminated(): libpq turns a FATAL that arrives together with a reply into a notice."""
+    with cluster.lan["client"].entered():
+        return wire.Wire(PORT, ADDRESS).log_in(user="postgres", database="postgres")
+
+
 def post(gate: HostedProxy, path: str, body: dict | None = None):
     with gate.entered():
         return Web(gate).post(path, body)
@@ -48,10 +55,11 @@ def wait_for_holder(trio: HostedTrio, excluding: HostedProxy | None = None, addr
                               "a node has taken the virtual IP")
 
 
-def assert_terminated(client: harness.Session) -> None:
-    """Checks that the client receives 57P01 without sending anything."""
-    assert select.select([client.connection], [], [], harness.WAIT_LIMIT)[0]
-    assert b"57P01" in os.read(client.connection.fileno(), 1000)
+def assert_terminated(client: wire.Wire) -> None:
+    """Checks that the client receives 57P01 without sending anything, and closes it."""
+    with client:
+        error = client.answer("E").error
+        assert error and (error["S"], error["C"]) == ("FATAL", "57P01"), client
 
 
 def restart_after_exit(trio: HostedTrio, gate: HostedProxy) -> None:
@@ -64,15 +72,16 @@ def test_every_stop_hands_over_first(cluster):
     with HostedTrio(cluster.lan, cluster, shutdown_timeout=LONG_TIMEOUT) as trio:
         for how in (signal.SIGTERM, signal.SIGINT):
             leader = wait_for_holder(trio)
-            idle, working, direct = connect(cluster), connect(cluster), connect(cluster, leader.host.address)
-            working.run(f"BEGIN; INSERT INTO t VALUES ({how.value})")
+            idle, working = connect_by_wire(cluster), connect_by_wire(cluster)
+            direct = connect(cluster, leader.host.address)
+            assert working.query(f"BEGIN; INSERT INTO t VALUES ({how.value})").status == "T"
             direct.run(f"BEGIN; INSERT INTO t VALUES ({how.value})")
             mark = leader.log.mark()
             leader.process.send_signal(how)
             leader.log.wait_for("shutting down by signal", mark)
             time.sleep(0.5)  # longer than the 0.3 s that a handover grants to the last short transactions
-            assert connect(cluster).one("SELECT 1") == idle.one("SELECT 1") == 1
-            working.run("COMMIT")
+            assert connect(cluster).one("SELECT 1") == int(idle.query("SELECT 1").one) == 1
+            assert working.query("COMMIT").kinds == "CZ"
             wait_for_holder(trio, excluding=leader)
             assert_terminated(idle)
             assert_terminated(working)
@@ -85,8 +94,8 @@ def test_every_stop_hands_over_first(cluster):
         for mode, timeout in (("s", 1), ("f", LONG_TIMEOUT)):
             leader = wait_for_holder(trio)
             leader.reload(shutdown_timeout=timeout)
-            stuck = connect(cluster)
-            stuck.run("BEGIN; LOCK t")
+            stuck = connect_by_wire(cluster)
+            assert stuck.query("BEGIN; LOCK t").status == "T"
             with leader.entered():
                 ask(leader, "T", mode)
             assert_terminated(stuck)
@@ -113,7 +122,7 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
             cleanup.callback(host.run, "ip", "address", "flush", "dev", "eth0", "to", f"{ADDRESS}/32")
         first = trio.wait_for_leader()
         second, third = trio.others(wait_for_holder(trio))
-        idle = connect(cluster)
+        idle = connect_by_wire(cluster)
         post(second, "/api/drain")
         post(first, "/api/drain")
         assert wait_for_holder(trio, excluding=first) is third
@@ -136,12 +145,12 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
         assert not first.host.has(ADDRESS) and wait_for_holder(trio) is second
 
         # Without a successor, a smart stop keeps the address for its clients.
-        with connect(cluster) as last, first.session():
+        with connect_by_wire(cluster) as last, first.session():
             first.process.send_signal(signal.SIGTERM)
             third.stop()
             second.process.send_signal(signal.SIGTERM)
             second.log.wait_for("shutting down without a handover")
-            last.run("INSERT INTO t VALUES (0)")
+            assert last.query("INSERT INTO t VALUES (0)").kinds == "CZ"
             third.start(waits=False)
             assert wait_for_holder(trio, excluding=second) is third
             assert_terminated(last)
