@@ -47,7 +47,8 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.pg_control_recovery() m LEFT JOIN pg_catalog.pg_stat_wal_receiver r ON true",
     "SELECT application_name, state, sync_state, EXTRACT(epoch FROM replay_lag), flush_lsn"
     " FROM pg_catalog.pg_stat_replication",
-    // The row of the first statement arrives even if the second statement fails.
+    // The row of the first statement arrives even if the second statement fails. A setting that a
+    // role or database can override also belongs in session_state_query of standing_connection.
     "SELECT pg_catalog.current_setting('max_connections'),"
     " pg_catalog.current_setting('superuser_reserved_connections'),"
     " pg_catalog.current_setting('reserved_connections', true),"

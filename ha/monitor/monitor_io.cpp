@@ -340,7 +340,7 @@ runtime::awaitable<probe_outcome> monitor::run_probe(watcher& at)
         outcome = co_await at.standing.repeat_probe(at.unsupported, now + reuse_time);
     outcome.seen.node = at.config.id;
     if (outcome.connection || tasks_.is_stopped()) co_return outcome;
-    at.standing.prepare_for_login(at.config.login, tls_);
+    at.standing.prepare_for_login(at.config, tls_);
     at.reusable_until = state_.decided().plan.is_switchover ? now + reuse_time : now;
     const auto addresses =
         watches_[static_cast<std::size_t>(at.config.id)]->addresses_of(at.config, home_);

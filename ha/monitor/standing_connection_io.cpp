@@ -4,6 +4,7 @@
 
 #include <boost/asio/error.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -13,7 +14,7 @@ namespace {
 /// The next probe waits for a query.
 constexpr std::chrono::milliseconds answer_limit{500};
 constexpr std::chrono::seconds shared_probe_limit{1};
-/// A login also depends on what no query shows, such as an LDAP server.
+/// A session also depends on what no query shows, such as an LDAP server.
 constexpr std::chrono::minutes login_lifetime{1};
 
 /// The format is that of server_facts::start_time.
@@ -30,6 +31,17 @@ constexpr const char* login_state_query =
     " AND setdatabase IN (0, d.oid))) FROM pg_authid r, pg_database d"
     " WHERE r.rolname = session_user AND d.datname = current_database()";
 
+/// Two sessions with the same result give the same answers to a probe. It covers the server's
+/// identity, a reload, and what a probe reads of the defaults of the role and the database.
+constexpr const char* session_state_query =
+    "SELECT pg_catalog.concat_ws(' ', pg_catalog.pg_postmaster_start_time(),"
+    " pg_catalog.pg_conf_load_time(), current_user, pg_catalog.current_setting('is_superuser'),"
+    " pg_catalog.current_setting('default_transaction_read_only'),"
+    " pg_catalog.current_setting('default_transaction_isolation'),"
+    " pg_catalog.current_setting('synchronous_commit'),"
+    " pg_catalog.current_setting('statement_timeout'),"
+    " pg_catalog.current_setting('pgtorii.fenced', true))";
+
 bool is_single(const result<std::vector<std::string>>& values, const std::string& expected)
 {
     return values && values->size() == 1 && values->front() == expected;
@@ -43,10 +55,10 @@ void standing_connection::close()
     if (const auto open = std::exchange(connection_, nullptr)) disconnect(*open);
 }
 
-void standing_connection::prepare_for_login(const check_login& login, runtime::tls_context_ptr tls)
+void standing_connection::prepare_for_login(const node_config& node, runtime::tls_context_ptr tls)
 {
     close();
-    login_ = login;
+    node_ = node;
     tls_ = std::move(tls);
     logged_in_at_ = clock::now();
     login_state_.reset();
@@ -75,11 +87,13 @@ void standing_connection::watch()
                                    });
 }
 
-runtime::awaitable<result<std::vector<std::string>>> standing_connection::ask(std::string sql)
+runtime::awaitable<result<std::vector<std::string>>>
+standing_connection::ask(std::string sql, clock::time_point deadline)
 {
     watcher_.reset();
     const auto used = connection_;  // close() may be called meanwhile
-    auto values = co_await query_values(*used, *talk_, sql, clock::now() + answer_limit);
+    deadline = std::min(deadline, clock::now() + answer_limit);
+    auto values = co_await query_values(*used, *talk_, sql, deadline);
     if (!connection_) co_return error_code{errc::connection_lost};
     if (values || (values.error() == errc::server_refused && !talk_->failure()))
         watch();
@@ -97,14 +111,20 @@ runtime::awaitable<probe_outcome> standing_connection::repeat_probe(unsigned ski
     co_return co_await probe_again(std::move(last), skipped, deadline);
 }
 
+bool standing_connection::is_reusable(const node_config& node,
+                                      const runtime::tls_context_ptr& tls) const
+{
+    const auto now = clock::now();
+    return is_open() && node_ == node && tls_ == tls && now >= reusable_from_ &&
+           now < logged_in_at_ + login_lifetime;
+}
+
 bool standing_connection::can_follow_check(const node_config& node,
                                            const runtime::tls_context_ptr& tls) const
 {
     if (!is_open()) return false;
     if (node.login == node.health_login) return true;
-    const auto now = clock::now();
-    return login_state_ && !login_state_->empty() && login_ == node.login && tls_ == tls &&
-           now >= reusable_from_ && now < logged_in_at_ + login_lifetime;
+    return login_state_ && !login_state_->empty() && is_reusable(node, tls);
 }
 
 runtime::awaitable<probe_outcome> standing_connection::probe_after(probe_outcome check,
@@ -115,30 +135,69 @@ runtime::awaitable<probe_outcome> standing_connection::probe_after(probe_outcome
     const auto deadline = clock::now() + shared_probe_limit;
     const auto checked = check.seen;
     probe_outcome outcome;
-    if (node.login == node.health_login) {
-        prepare_for_login(node.login, std::move(tls));
-        outcome = co_await probe_again(std::move(check), skipped, deadline);
-    } else {
-        const auto start_time =
-            co_await query_values(*check.connection, *check.talk, start_time_query, deadline);
-        disconnect(*check.connection);
-        if (!start_time && start_time.error() == errc::server_refused)
-            reusable_from_ = clock::now() + login_lifetime;  // do not fill the server's log
-        if (!start_time || !is_open()) co_return outcome;
-        outcome = co_await repeat_probe(skipped, deadline);
-        if (!outcome.connection) co_return outcome;
-        // Read this after the probe: a change must not come between the two unnoticed.
-        const auto login_state =
-            co_await query_values(*outcome.connection, *outcome.talk, login_state_query, deadline);
-        if (!is_single(start_time, outcome.seen.facts.start_time) ||
-            !is_single(login_state, login_state_.value_or(""))) {
-            disconnect(*outcome.connection);
-            co_return probe_outcome{};
-        }
-    }
+    if (node.login == node.health_login)
+        outcome = co_await probe_after_same_login(std::move(check), node, tls, skipped, deadline);
+    else
+        outcome = co_await probe_after_other_login(std::move(check), skipped, deadline);
+    if (!outcome.connection) co_return outcome;
     outcome.seen.addresses = checked.addresses;
     outcome.seen.facts.certificate = checked.facts.certificate;
     co_return outcome;
+}
+
+/// Prefers this connection, because a probe costs a new backend, whose catalog caches are empty,
+/// several times as much. The health check has proved that the login still works.
+runtime::awaitable<probe_outcome>
+standing_connection::probe_after_same_login(probe_outcome check, const node_config& node,
+                                            runtime::tls_context_ptr tls, unsigned skipped,
+                                            clock::time_point deadline)
+{
+    if (is_reusable(node, tls)) {
+        const auto state = co_await ask_check(check, session_state_query, deadline);
+        if (!state && (state.error() != errc::server_refused || check.talk->failure())) {
+            disconnect(*check.connection);
+            co_return probe_outcome{};
+        }
+        if (state && state->size() == 1 && is_open()) {
+            const auto own_state = co_await ask(session_state_query, deadline);
+            if (is_single(own_state, state->front())) {
+                disconnect(*check.connection);
+                co_return co_await repeat_probe(skipped, deadline);
+            }
+        }
+    }
+    prepare_for_login(node, std::move(tls));
+    co_return co_await probe_again(std::move(check), skipped, deadline);
+}
+
+runtime::awaitable<probe_outcome>
+standing_connection::probe_after_other_login(probe_outcome check, unsigned skipped,
+                                             clock::time_point deadline)
+{
+    const auto start_time = co_await ask_check(check, start_time_query, deadline);
+    disconnect(*check.connection);
+    if (!start_time || !is_open()) co_return probe_outcome{};
+    auto outcome = co_await repeat_probe(skipped, deadline);
+    if (!outcome.connection) co_return outcome;
+    // Read this after the probe: a change must not come between the two unnoticed.
+    const auto login_state =
+        co_await query_values(*outcome.connection, *outcome.talk, login_state_query, deadline);
+    if (is_single(start_time, outcome.seen.facts.start_time) &&
+        is_single(login_state, login_state_.value_or("")))
+        co_return outcome;
+    disconnect(*outcome.connection);
+    co_return probe_outcome{};
+}
+
+/// Runs a query on the connection of a health check.
+runtime::awaitable<result<std::vector<std::string>>>
+standing_connection::ask_check(const probe_outcome& check, std::string_view sql,
+                               clock::time_point deadline)
+{
+    auto values = co_await query_values(*check.connection, *check.talk, sql, deadline);
+    if (!values && values.error() == errc::server_refused)
+        reusable_from_ = clock::now() + login_lifetime;  // do not fill the server's log
+    co_return values;
 }
 
 bool standing_connection::needs_login_state(const node_config& node) const

@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace pgtorii::ha {
@@ -29,22 +30,23 @@ public:
     bool is_open() const { return connection_ != nullptr; }
     void close();
     /// Closes the connection, and notes how the next one logs in.
-    void prepare_for_login(const check_login& login, runtime::tls_context_ptr tls);
+    void prepare_for_login(const node_config& node, runtime::tls_context_ptr tls);
     /// Takes the connection of a probe, if that has one.
     void keep(const probe_outcome& outcome);
 
     /// Runs a query with one column. The connection stays open
     /// after an error only if the server has rejected the query.
-    runtime::awaitable<result<std::vector<std::string>>> ask(std::string sql);
+    runtime::awaitable<result<std::vector<std::string>>>
+    ask(std::string sql, clock::time_point deadline = clock::time_point::max());
 
     /// Repeats the last probe. The connection must be open, and passes to the outcome.
     runtime::awaitable<probe_outcome> repeat_probe(unsigned skipped, clock::time_point deadline);
 
     /// Returns true if probe_after() can do without a login.
     bool can_follow_check(const node_config& node, const runtime::tls_context_ptr& tls) const;
-    /// Probes the server that a health check has just reached. If both checks log in alike, the
-    /// connection of `check` replaces this one. Otherwise this one is used again, if it leads to
-    /// the same server and nothing has changed that its login depends on.
+    /// Probes the server that a health check has just reached. This connection is used again if it
+    /// leads to the same server, and a new login would give the same session. Otherwise the
+    /// connection of `check` replaces it if both checks log in alike.
     runtime::awaitable<probe_outcome> probe_after(probe_outcome check, const node_config& node,
                                                   runtime::tls_context_ptr tls, unsigned skipped);
 
@@ -54,12 +56,22 @@ public:
 
 private:
     void watch();
+    bool is_reusable(const node_config& node, const runtime::tls_context_ptr& tls) const;
+    runtime::awaitable<probe_outcome> probe_after_same_login(probe_outcome check,
+                                                             const node_config& node,
+                                                             runtime::tls_context_ptr tls,
+                                                             unsigned skipped,
+                                                             clock::time_point deadline);
+    runtime::awaitable<probe_outcome> probe_after_other_login(probe_outcome check, unsigned skipped,
+                                                              clock::time_point deadline);
+    runtime::awaitable<result<std::vector<std::string>>>
+    ask_check(const probe_outcome& check, std::string_view sql, clock::time_point deadline);
 
     std::function<void()> on_lost_;
     std::shared_ptr<runtime::control_connection> connection_;
     std::shared_ptr<probe> talk_;
     std::shared_ptr<standing_connection*> watcher_;  // null unless the connection is idle
-    check_login login_;
+    node_config node_;                               // at the login
     runtime::tls_context_ptr tls_;
     clock::time_point logged_in_at_{};
     bool is_superuser_ = false;

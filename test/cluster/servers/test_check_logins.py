@@ -16,6 +16,8 @@ from web import Web
 STANDBYS = 0
 PROBE = "SELECT pg_catalog.pg_is_in_recovery()"
 TWO_USERS = {"sr_check_user": "chief", "sr_check_password": "secret", "health_check_user": "doctor"}
+ONE_USER = {f"{check}_{name}": value for check in ("sr_check", "health_check")
+            for name, value in (("user", "chief"), ("password", "secret"))}
 HBA = "host all chief 127.0.0.1/32 scram-sha-256", "host all doctor 127.0.0.1/32 trust"
 
 
@@ -50,6 +52,17 @@ def until_probed_without_login(server: harness.Server, user: str) -> None:
     harness.wait_until(has_saved_login, "the replication check uses its connection again")
 
 
+def until_probed_in_one_backend(server: harness.Server) -> int:
+    """Waits until three probes in a row have run in the same backend, and returns its process ID."""
+    mark = server.log.mark()
+
+    def backend() -> int | None:
+        pids = re.findall(rf"^(\d+)\|.* statement: {re.escape(PROBE)}$", server.log.since(mark), re.MULTILINE)[-3:]
+        return int(pids[0]) if len(pids) == 3 and len(set(pids)) == 1 else None
+
+    return harness.wait_until(backend, "the replication check keeps its backend")
+
+
 def check_idle_site(options: str, *periodic_queries: str) -> None:
     with harness.Cluster(2) as cluster:
         prepare_for_init(cluster)
@@ -81,6 +94,7 @@ def check_idle_site(options: str, *periodic_queries: str) -> None:
                     break
             assert is_quiet, (logins, checks)
             assert count_probes(cluster.standbys[0], marks[1]) >= checks[1] // 2 - 2
+            until_probed_in_one_backend(cluster.standbys[0])
             for query in periodic_queries:
                 assert cluster.primary.statements(marks[0], query), query
             assert "WARNING:  problem" not in log.since()
@@ -121,6 +135,27 @@ def test_what_rejects_the_user_of_the_replication_check_is_noticed_at_the_next_c
         assert "is down" not in gate.log.since()
 
 
+def test_the_replication_check_keeps_its_backend_only_while_a_login_gives_the_same_session(cluster):
+    server = cluster.primary
+    with Gate(cluster, **web.ACCESS, **ONE_USER) as gate:
+        rest = Web(gate)
+        for do, undo, code in (
+                ("ROLE chief PASSWORD 'other'", "ROLE chief PASSWORD 'secret'", "sr_check_login_failed"),
+                ("ROLE chief SET default_transaction_read_only = on", "ROLE chief RESET ALL", "primary_read_only")):
+            until_probed_in_one_backend(server)
+            with temporary_change(cluster, f"ALTER {do}", f"ALTER {undo}"):
+                mark = server.log.mark()
+                harness.wait_until(lambda code=code: (code, 0) in current_problems(rest), f"{code} is reported")
+                assert count_probes(server, mark) <= 3
+        for change in ("ALTER ROLE chief SET synchronous_commit = local", "ALTER ROLE chief RESET ALL",
+                       "SELECT pg_reload_conf()"):
+            pid = until_probed_in_one_backend(server)
+            server.run(change)
+            mark = server.log.mark()
+            harness.wait_until(lambda pid=pid: not server.count_backends(f"pid = {pid}"), "the backend is replaced")
+            assert count_probes(server, mark) <= 3, change
+
+
 def test_a_user_who_cannot_see_its_password_logs_in_for_each_replication_check(cluster):
     with AdminGate(cluster, auto_promote=None, sr_check_user="doctor") as gate:
         mark = cluster.primary.log.mark()
@@ -149,11 +184,11 @@ def test_the_replication_check_follows_its_address_to_another_server():
 
 def test_a_hung_connection_of_the_replication_check_is_replaced_without_a_failure(cluster):
     server = cluster.primary
-    with AdminGate(cluster, auto_promote=None, **TWO_USERS) as gate:
-        until_probed_without_login(server, "chief")
-        with harness.stalled(server.one("SELECT pid FROM pg_stat_activity WHERE usename = 'chief'")):
-            gate.until_probed(server)
-        assert not re.search("is down|failed|could not", gate.log.since()), gate.log.since()
+    for users in (TWO_USERS, ONE_USER):
+        with AdminGate(cluster, auto_promote=None, **users) as gate:
+            with harness.stalled(until_probed_in_one_backend(server)):
+                gate.until_probed(server)
+            assert not re.search("is down|failed|could not", gate.log.since()), gate.log.since()
 
 
 def test_auth_query_neither_holds_up_the_checks_nor_changes_their_session(cluster):
