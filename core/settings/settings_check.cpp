@@ -69,6 +69,15 @@ std::string statement_to_set(std::string_view name, std::string_view value)
            (is_list ? list_constants(value) : quote_literal(value));
 }
 
+std::string statement_to_set_escaped(std::string_view name, std::string_view value)
+{
+    // An E string has the same escapes, so undo the doubling of their backslashes.
+    auto sql = statement_to_set(name, value);
+    for (auto at = sql.find('\\'); at != std::string::npos; at = sql.find('\\', at + 1))
+        sql.erase(at, 1);
+    return sql;
+}
+
 std::vector<found_setting> settings_between(std::string_view expected, std::string_view found)
 {
     const settings_snapshot before{expected};

@@ -15,6 +15,8 @@ struct found_setting {
 
 /// Returns a SET statement for a value as SHOW displays it.
 std::string statement_to_set(std::string_view name, std::string_view value);
+/// Does the same for a value in the format "escape" of encode(). The statement is plain ASCII.
+std::string statement_to_set_escaped(std::string_view name, std::string_view value);
 
 /// Returns, in order, the changes from one snapshot of a session's settings to another. The session
 /// state check supplies the snapshots: the session user, the current user and lists of name=value,

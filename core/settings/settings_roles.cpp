@@ -22,8 +22,10 @@ void session_settings::bind_role(const std::string& name, std::string_view oid)
     if (found == entries.end() || found->second.is_reset ||
         std::exchange(found->second.is_bound, true) || oid.empty())
         return;
+    // It must not return the name, which the client's encoding may be unable to represent.
     const recorded_statement by_oid{fmt::format(
-        "SELECT pg_catalog.set_config('{}', pg_catalog.pg_get_userbyid({}), false)", name, oid)};
+        "SELECT pg_catalog.set_config('{}', pg_catalog.pg_get_userbyid({}), false) IS NULL", name,
+        oid)};
     const auto by_name = std::exchange(found->second.statement, by_oid);
     for (auto& [unused, each] : entries) {
         if (!each.from) continue;

@@ -33,7 +33,8 @@ struct effect_check {
     bool has_temporary = false;  ///< The session has temporary objects.
     std::vector<std::string> temporary_names;
     std::string signature;  ///< The values of `namespace_settings`.
-    /// The settings by which names resolve, in an order in which they can be set.
+    /// The settings by which names resolve, in an order in which they can be set. The values are
+    /// in the server's encoding, and in the format "escape" of encode().
     std::vector<std::pair<std::string_view, std::string>> namespace_settings;
 
     bool has_shared_counters = false;  ///< False before PostgreSQL 15.

@@ -254,7 +254,7 @@ void note_namespace(session_state& session, const routing::effect_check& check)
     std::vector<std::string> statements;
     statements.reserve(check.namespace_settings.size());
     for (const auto& [name, value] : check.namespace_settings)
-        statements.push_back(statement_to_set(name, value));
+        statements.push_back(statement_to_set_escaped(name, value));
     settings.observe_namespace(std::move(statements));
 }
 

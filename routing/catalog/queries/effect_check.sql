@@ -31,5 +31,7 @@ SELECT pg_catalog.concat_ws(E'\x01',
           FROM pg_catalog.pg_depend
           WHERE refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_namespace'::pg_catalog.regclass
             AND refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema()),
-    pg_catalog.current_setting('client_encoding'), session_user, pg_catalog.current_setting('role'),
-    pg_catalog.current_setting('search_path'))
+    -- The signature is escaped, because the client's encoding may be unable to represent the names.
+    pg_catalog.encode(pg_catalog.convert_to(pg_catalog.concat_ws(E'\x01',
+        pg_catalog.current_setting('client_encoding'), session_user, pg_catalog.current_setting('role'),
+        pg_catalog.current_setting('search_path')), 'SQL_ASCII'), 'escape'))

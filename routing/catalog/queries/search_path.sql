@@ -8,8 +8,9 @@ FROM (
     ('user', 0, current_user::pg_catalog.text, ''),
     ('path', 0, pg_catalog.current_setting('search_path'), ''),
     ('encoding', 0, $1, pg_catalog.current_setting('client_encoding')),
-    ('signature', 0, '', pg_catalog.concat_ws(E'\x01', pg_catalog.current_setting('client_encoding'), session_user,
-                                              pg_catalog.current_setting('role'), pg_catalog.current_setting('search_path')))
+    ('signature', 0, '', pg_catalog.encode(pg_catalog.convert_to(pg_catalog.concat_ws(E'\x01',
+        pg_catalog.current_setting('client_encoding'), session_user, pg_catalog.current_setting('role'),
+        pg_catalog.current_setting('search_path')), 'SQL_ASCII'), 'escape'))
     UNION ALL
     SELECT CASE WHEN pg_catalog.has_table_privilege(c, 'SELECT') THEN 'restricted' ELSE 'hidden' END, 0, '', ''
     FROM pg_catalog.unnest('{pg_catalog.pg_class, pg_catalog.pg_namespace, pg_catalog.pg_proc,

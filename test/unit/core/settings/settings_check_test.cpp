@@ -39,3 +39,11 @@ TEST_CASE("Settings that a function has changed on a standby are turned into SET
     CHECK(changes_between("u|r", "v|v") ==
           changes{{"session_authorization", R"(SET "session_authorization" TO E'v')"}});
 }
+
+TEST_CASE("An escaped value is set with the same escapes")
+{
+    using pgtorii::core::statement_to_set_escaped;
+    CHECK(statement_to_set_escaped("role", R"(\303\251\\')") == R"(SET "role" TO E'\303\251\\''')");
+    CHECK(statement_to_set_escaped("search_path", R"("\303\251", a)") ==
+          R"(SET "search_path" TO E'\303\251', E'a')");
+}
