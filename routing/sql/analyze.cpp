@@ -379,6 +379,7 @@ query_facts unreadable(std::string_view sql)
     query_facts facts;
     note_start(sql, facts);
     make_unparsed(sql, true, facts);
+    facts.runs_hidden_code = true;
     return facts;
 }
 

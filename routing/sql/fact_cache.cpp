@@ -4,6 +4,7 @@
 #include "routing/sql/custom_settings.hpp"
 #include "routing/sql/dollar_tags.hpp"
 #include "routing/sql/lexer.hpp"
+#include "routing/sql/nonstandard_text.hpp"
 
 #include <algorithm>
 #include <memory_resource>
@@ -319,10 +320,12 @@ query_facts_ptr fact_cache::find(std::string_view sql, bool matches)
 
 query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rules& rules)
 {
-    const bool is_standard = rules.standard_conforming_strings && rules.ascii_safe_encoding;
-    if (is_standard ? has_ambiguous_dollar_tag(sql) : !is_plain_ascii(sql)) {
+    if (!rules.standard_conforming_strings || !rules.ascii_safe_encoding) [[unlikely]] {
+        auto facts = has_standard_tokens(sql, rules) ? find_or_analyze(sql, {}) : nullptr;
+        if (facts && !depends_on_misread_string(*facts, sql, rules)) return facts;
         return std::make_shared<const query_facts>(unreadable(sql));
     }
+    if (has_ambiguous_dollar_tag(sql)) return std::make_shared<const query_facts>(unreadable(sql));
     if (sql.size() > long_bytes_) [[unlikely]] {
         const auto borrowed = find_borrowed(sql);
         return as_long(borrowed ? *borrowed : *find(sql, false));

@@ -49,8 +49,8 @@ public:
     /// digests.
     fact_cache(const cache_limits& limits, const analyze_limits& bounds, std::uint64_t seed);
 
-    /// Never null. Under other rules than the defaults a text with a backslash or beyond ASCII is
-    /// unparsed.
+    /// Never null. Under other rules than the defaults, a text is unparsed if they may change its
+    /// tokens, or a string on which its facts depend.
     query_facts_ptr find_or_analyze(std::string_view sql, const text_rules& rules);
     /// Returns what a cache would, on any thread.
     static query_facts_ptr analyze_once(std::string_view sql, const analyze_limits& bounds);

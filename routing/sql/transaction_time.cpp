@@ -121,13 +121,18 @@ bool has_relative_time_in_values(std::string_view sql)
         const std::string_view gap{previous.text.end(), each.text.begin()};
         const bool is_unicode = gap.ends_with('&');
         const bool has_escapes = is_unicode || gap.ends_with('E') || gap.ends_with('e');
+        std::string written;
         std::string value;
         for (; is_quoted(each); previous = std::exchange(each, tokens.next())) {
             const auto part = each.text.substr(1, each.text.size() - 2);
+            written += part;
             // An escape can span two parts of a U& string, but not of an E string.
-            value += has_escapes && !is_unicode ? unescaped(part, false) : std::string{part};
+            if (!is_unicode) value += unescaped(part, false);
         }
-        if (may_have_relative_time(is_unicode ? unescaped(value, true) : value)) return true;
+        // A plain string has escapes if standard_conforming_strings is off.
+        if (may_have_relative_time(is_unicode ? unescaped(written, true) : value) ||
+            (!has_escapes && may_have_relative_time(written)))
+            return true;
     }
     return false;
 }

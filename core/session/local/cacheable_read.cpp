@@ -247,6 +247,8 @@ std::string_view cache_key_of(session_state& session, const cacheable_read& read
     if (catalog->may_answer_otherwise && !client.cluster().cache->shared)
         key.add(client.catalog().generation.load());
     record.add_to(key);
+    // The record lacks a value that comes from the server's or the role's defaults.
+    if (!client.text_rules.standard_conforming_strings) key.add("nonstandard strings");
     if (read.statement) {
         key.add(read.describes_statement ? "described" : "extended").add(read.arguments);
         if (read.needs_types) key.add("with types");
