@@ -45,6 +45,17 @@ setting_statement step_to(std::string_view name, const std::string& sql, bool is
     return {setting, is_local ? as_local(sql) : sql};
 }
 
+/// Returns the last token of a SET, without single quotes.
+std::string_view last_word_of(std::string_view set)
+{
+    std::string_view last;
+    routing::lexer tokens{set};
+    for (auto each = tokens.next(); each.kind != routing::token_kind::end; each = tokens.next()) {
+        if (each.text != ";") last = each.text;
+    }
+    return last.starts_with('\'') ? last.substr(1, last.size() - 2) : last;
+}
+
 }  // namespace
 
 bool is_lexical_setting(std::string_view name)
@@ -83,6 +94,18 @@ settings_by_name_ptr with_lexical_settings(const settings_by_name_ptr& settings,
         result = changed.empty() ? nullptr : std::make_shared<settings_by_name>(std::move(changed));
     }
     return result;
+}
+
+bool may_have_become_nonstandard(std::string_view name, const settings_by_name_ptr& before,
+                                 const settings_by_name_ptr& after, std::string_view at_start_up)
+{
+    const auto set = statement_in(after.get(), name);
+    if (set == statement_in(before.get(), name)) return false;
+    // Values have many spellings, so only the usual ones are trusted.
+    constexpr std::array<std::string_view, 6> standard{"on",    "true",    "utf8",
+                                                       "utf-8", "unicode", "latin1"};
+    return !std::ranges::contains(standard,
+                                  lower_case(set.empty() ? at_start_up : last_word_of(set)));
 }
 
 bool recorded_statement::operator==(const recorded_statement& other) const

@@ -35,6 +35,11 @@ settings_by_name_ptr with_lexical_settings(const settings_by_name_ptr& settings,
                                            std::string_view sql,
                                            const settings_by_name_ptr& read_under);
 
+/// Returns true if `name` has changed from `before` to `after`, and its new value may be one under
+/// which the lexer misreads texts. `name` is client_encoding or standard_conforming_strings.
+bool may_have_become_nonstandard(std::string_view name, const settings_by_name_ptr& before,
+                                 const settings_by_name_ptr& after, std::string_view at_start_up);
+
 /// A statement, with the lexical settings under which a server has read it.
 struct recorded_statement {
     std::string sql;

@@ -25,6 +25,12 @@ public:
         known->now = value;
         return true;
     }
+    /// Returns null if the parameter has never changed.
+    const std::string* find(std::string_view name) const
+    {
+        const auto known = std::ranges::find(changed_, name, &parameter::name);
+        return known == changed_.end() ? nullptr : &known->now;
+    }
     /// Records that a rollback keeps the current value of each parameter whose name `is_kept`.
     template <class Predicate>
     void commit(Predicate is_kept)

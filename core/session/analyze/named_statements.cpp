@@ -1,5 +1,6 @@
 #include "core/session/analyze/named_statements.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "protocol/client_messages.hpp"
 
 #include <algorithm>
@@ -115,6 +116,27 @@ prepared_ptr as_parsed_now(const client& client, session_record& record, prepare
     return statement;
 }
 
+settings_by_name_ptr with_reported_settings(const client& client, const session_record& record,
+                                            const checkout& checkout, std::string_view sql,
+                                            settings_by_name_ptr recorded)
+{
+    const auto has_run_unknown_code = [](const auto& server) {
+        return !routing::is_unlikely(server->residue.uncertainty());
+    };
+    if (std::ranges::none_of(checkout.connections, has_run_unknown_code)) return recorded;
+    for (const std::string name : {"client_encoding", "standard_conforming_strings"}) {
+        const auto* const value = client.changed_parameter(name);
+        // A server reports a SET only at the end of its request.
+        if (!value || !depends_on(sql, name) ||
+            record.settings.uncommitted_change_of(name) != routing::setting_change::none)
+            continue;
+        auto corrected = recorded ? *recorded : settings_by_name{};
+        corrected[name] = "SET " + name + " = " + quote_literal(*value, false);
+        recorded = std::make_shared<settings_by_name>(std::move(corrected));
+    }
+    return recorded;
+}
+
 prepared_ptr statement_of(const client& client, session_record& record, const checkout& checkout,
                           const protocol::parse_message& parse)
 {
@@ -126,10 +148,12 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
         }
         return true;
     };
+    auto text_settings = with_reported_settings(client, record, checkout, parse.query,
+                                                record.settings.text_settings_now());
     if (parse.statement.empty() && record.last_unnamed) {
         const auto& [known, rules] = *record.last_unnamed;
         if (known->text == parse.query && has_types_of(*known) && rules == client.rules() &&
-            known->text_settings == record.settings.text_settings_now() &&
+            known->text_settings == text_settings &&
             known->search_path == record.settings.search_path_now())
             return known;
     }
@@ -144,7 +168,7 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
     if (parse.type_count > 0)
         statement->facts = client.worker.declared_types.add_to(std::move(statement->facts),
                                                                statement->declared_types);
-    statement->text_settings = record.settings.text_settings_now();
+    statement->text_settings = std::move(text_settings);
     statement->search_path = record.settings.search_path_now();
     // A statement that names or lists prepared statements is not shared. Shared statements are
     // closed to hide them from it, and it must not be among them.

@@ -36,6 +36,11 @@ void for_each_nested_statement(const session_record& record, const session_work&
 /// parses the text again under the current settings, so the result is that of a new Parse.
 /// note_reading() replaces the old statement once the server has done so.
 prepared_ptr as_parsed_now(const client& client, session_record& record, prepared_ptr known);
+/// Returns `recorded`, corrected by the lexical settings that the server has reported, if unknown
+/// code may have changed one on which `sql` depends.
+settings_by_name_ptr with_reported_settings(const client& client, const session_record& record,
+                                            const checkout& checkout, std::string_view sql,
+                                            settings_by_name_ptr recorded);
 /// Returns the statement that a Parse creates. Reuses the last unnamed statement if the text is the
 /// same, as it often is with drivers that use no named statements.
 prepared_ptr statement_of(const client& client, session_record& record, const checkout& checkout,

@@ -89,7 +89,7 @@ bool may_fail_in_request(session_state& session, const prepared_statement& state
 void prepare_by_name(session_state& session, server_connection& server,
                      const prepared_statement& wanted, bool is_guarded)
 {
-    const auto switching = settings_switch_for(session.record, session.transaction, server, wanted);
+    const auto switching = settings_switch_for(session, server, wanted);
     internal_messages out{session.worker(), server};
     if (is_guarded) out.run("SAVEPOINT pgtorii");
     add_preparation(out, wanted, switching);
@@ -131,7 +131,7 @@ void prepare_and_describe(session_state& session, server_connection& server,
     const auto& name = wanted.link_name();
     internal_messages out{session.worker(), server};
     if (!name.empty() && server.statements.contains(name)) out.drop_statement(name);
-    const auto switching = settings_switch_for(session.record, session.transaction, server, wanted);
+    const auto switching = settings_switch_for(session, server, wanted);
     out.run_each(switching.apply).parse(name, wanted.text, wanted.parameter_types());
     out.describe_statement(name).run_each(switching.restore).sync().send();
 }

@@ -122,8 +122,7 @@ void replay_statement(session_state& session, server_connection& server,
     const bool begins_transaction = session.transaction.status() == 'I' &&
                                     !server.ledger.awaits_sync() && !session.work().pipeline;
     if (!name.empty() && server.statements.contains(name)) out.close_statement(name);
-    const auto switching =
-        settings_switch_for(session.record, session.transaction, server, statement);
+    const auto switching = settings_switch_for(session, server, statement);
     out.to(consumer::replay).run_each(switching.apply);
     out.parse(name, statement.text, statement.parameter_types(),
               session.work().pending.add(protocol::expected_kind::parse,
@@ -160,6 +159,25 @@ void synchronize_object(session_state& session, server_connection& server,
     } else {
         replay_statement(session, server, *item.statement);
     }
+}
+
+/// Returns `recorded` with an empty statement for each lexical setting that matters to `wanted`,
+/// and that user code may have changed. A switch from there sets it in any case.
+settings_by_name_ptr with_doubtful_settings(const session_state& session,
+                                            const prepared_statement& wanted,
+                                            settings_by_name_ptr recorded)
+{
+    if (wanted.facts && depends_on_transaction_state(wanted.facts->first().kind)) return recorded;
+    for (const std::string name : {"client_encoding", "standard_conforming_strings"}) {
+        // A server reports a change only at the end of its request.
+        const bool may_differ =
+            session.client.changed_parameter(name) || session.work().progress.has_executed;
+        if (!may_differ || !depends_on(wanted.text, name)) continue;
+        auto doubted = recorded ? *recorded : settings_by_name{};
+        doubted[name].clear();
+        recorded = std::make_shared<settings_by_name>(std::move(doubted));
+    }
+    return recorded;
 }
 
 /// Returns statements that switch from the settings `from` to `to` and back, if user code may have
@@ -286,16 +304,19 @@ bool must_replay_all(session_record& record, server_connection& server,
            });
 }
 
-settings_switch settings_switch_for(session_record& record, const transaction& transaction,
-                                    const server_connection& server,
+settings_switch settings_switch_for(session_state& session, const server_connection& server,
                                     const prepared_statement& wanted)
 {
+    auto& record = session.record;
     const auto& current = record.settings.text_settings_now();
     const auto needed = keeps_literals(record, wanted)
                             ? wanted.text_settings
                             : with_lexical_settings(current, wanted.text, wanted.text_settings);
-    if (!routing::is_unlikely(server.residue.uncertainty()))
-        return switch_with_saved_values(current, needed, transaction.status() != 'I');
+    if (!routing::is_unlikely(server.residue.uncertainty())) {
+        const auto assumed = with_doubtful_settings(session, wanted, current);
+        return switch_with_saved_values(assumed, needed,
+                                        session.transaction.status() != 'I' || assumed != current);
+    }
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
     return {.apply = session_settings::statements_between(current, needed, until),
@@ -318,8 +339,7 @@ void replay_in_request(session_state& session, server_connection& server,
 {
     internal_messages out{session.worker(), server};
     out.drop_statement(wanted.name).to(consumer::replay);
-    add_preparation(out, wanted,
-                    settings_switch_for(session.record, session.transaction, server, wanted));
+    add_preparation(out, wanted, settings_switch_for(session, server, wanted));
     out.send();
     server.statements[wanted.name] = placed_statement::replayed(wanted);
     server.note_brought(wanted.name);

@@ -31,8 +31,7 @@ bool must_replay_all(session_record& record, server_connection& server,
                      const std::vector<prepared_ptr>& wanted, bool are_listed);
 /// Returns the SET commands for replaying a statement under the settings of its original Parse.
 /// Uses SET LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
-settings_switch settings_switch_for(session_record& record, const transaction& transaction,
-                                    const server_connection& server,
+settings_switch settings_switch_for(session_state& session, const server_connection& server,
                                     const prepared_statement& wanted);
 /// Adds the messages that prepare a statement under the client's name for it.
 void add_preparation(internal_messages& out, const prepared_statement& wanted,

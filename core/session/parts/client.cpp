@@ -102,11 +102,13 @@ void client::note_parameter(std::string_view name, std::string_view value)
     if (name == "is_superuser") {
         is_superuser = value == "on";
     } else if (name == "standard_conforming_strings") {
-        text_rules.standard_conforming_strings = value == "on";
+        text_rules.standard_conforming_strings = reported_text_rules.standard_conforming_strings =
+            value == "on";
     } else if (name == "client_encoding") {
         constexpr std::array<std::string_view, 7> unsafe{
             "SJIS", "BIG5", "GBK", "GB18030", "UHC", "JOHAB", "SHIFT_JIS_2004"};
-        text_rules.ascii_safe_encoding = !std::ranges::contains(unsafe, value);
+        text_rules.ascii_safe_encoding = reported_text_rules.ascii_safe_encoding =
+            !std::ranges::contains(unsafe, value);
     } else if (name == "application_name") {
         set_application_name(value);
     }

@@ -117,7 +117,10 @@ public:
     bool is_superuser = false;
     bool is_replication = false;  ///< Bytes pass through unchanged.
     config::pool_mode mode = config::pool_mode::session;
-    routing::text_rules text_rules;  ///< How the client's SQL is parsed.
+    /// How the client's SQL is parsed. After a SET that the server has yet to report, the rules are
+    /// stricter than `reported_text_rules`, so that they hold for any value.
+    routing::text_rules text_rules;
+    routing::text_rules reported_text_rules;
     const std::uint64_t id;
     const clock::time_point began = clock::now();
     std::string peer_host;  ///< A PROXY protocol header overrides the host and port.
@@ -164,6 +167,11 @@ public:
     /// Does the same after the login, when the end of the transaction may undo the change.
     /// Returns false if the client is known to have this value already.
     bool change_parameter(std::string_view name, std::string_view value, std::string_view at_login);
+    /// Returns the last reported value, or null if it has never changed since the login.
+    const std::string* changed_parameter(std::string_view name) const
+    {
+        return reported_ ? reported_->others.find(name) : nullptr;
+    }
     /// Records which parameters stay as they are if the transaction is lost.
     template <class Predicate>
     void commit_parameters(Predicate is_kept)

@@ -232,6 +232,24 @@ settings_by_name_ptr settings_of_values(session_record& record, const prepared_s
                                  executed.text_settings);
 }
 
+/// A server reports a setting only before ReadyForQuery, but applies it to the next message.
+void anticipate_text_rules(session_state& session, const server_connection& server,
+                           const settings_by_name_ptr& before)
+{
+    const auto& after = session.record.settings.text_settings_now();
+    if (after == before) return;
+    const auto is_in_doubt = [&](std::string_view name) {
+        const auto at_login = std::ranges::find(server.parameters, name,
+                                                &protocol::startup_parameters::value_type::first);
+        return may_have_become_nonstandard(name, before, after,
+                                           at_login == server.parameters.end() ? std::string_view{}
+                                                                               : at_login->second);
+    };
+    auto& rules = session.client.text_rules;
+    if (is_in_doubt("standard_conforming_strings")) rules.standard_conforming_strings = false;
+    if (is_in_doubt("client_encoding")) rules.ascii_safe_encoding = false;
+}
+
 /// Applies the effects of a completed statement to the session.
 void on_completed(session_state& session, server_connection& server, const protocol::step& reply,
                   std::span<const std::byte> body)
@@ -276,13 +294,19 @@ void on_completed(session_state& session, server_connection& server, const proto
             std::ranges::contains(textless, facts.kind)
                 ? std::string_view{}
                 : work.progress.locator.text_of(*work.request.facts, work.effects_text, index);
-        apply(facts, text, facts.assignments, work.effects_read_under);
+        apply(facts, text, facts.assignments,
+              facts.kind == prepare
+                  ? with_reported_settings(session.client, session.record, session.checkout, text,
+                                           work.effects_read_under)
+                  : work.effects_read_under);
         if (session.used_ids()) session.ids().on_completion(index, protocol::as_text(body));
     } else {
         work.pending.answered(reply, [&](const prepared_ptr& statement) {
             if (statement && statement->facts) {
+                const auto before = session.record.settings.text_settings_now();
                 apply(statement->facts->first(), statement->text, statement->assignments(),
                       settings_of_values(session.record, *statement));
+                anticipate_text_rules(session, server, before);
             }
             if (session.used_ids()) session.ids().on_completion(statement, protocol::as_text(body));
         });
@@ -297,6 +321,7 @@ bool on_ready(session_state& session, server_connection& server, char status)
     auto& record = session.record;
     const auto& transaction = session.transaction;
     session.pinning.note_answer();
+    session.client.text_rules = session.client.reported_text_rules;
     // A Parse without a ParseComplete has prepared nothing.
     work.pending.parses().for_each([&server](const prepared_ptr& each) {
         if (!each) return;

@@ -15,12 +15,16 @@ MODES = stages.SESSIONS | {"transaction pooling": ONE_CONNECTION}
 SET_UP_ON_STANDBY = {"set-up on a standby": {"load_balance_driver_transactions": "on", "causal_reads": "global"}}
 LATIN1, UTF8 = "SET NAMES 'LATIN1'", "SET NAMES 'UTF8'"
 NONSTANDARD = "SET standard_conforming_strings = off"
+SJIS = "SET NAMES 'SJIS'"
+AS_BY_INIT = {"load_balance_driver_transactions": "on", "causal_reads": "global", "defer_state_check": "on",
+              "user_redirect_preference_list": ".*:standby"}
+ALL_MODES = MODES | {f"{name} as by init": mode | AS_BY_INIT for name, mode in stages.UNCACHED.items()}
 
 
 def prepare(cluster):
     stages.prepare(cluster)
     # The second name is how LATIN1 reads the bytes of the first.
-    cluster.primary.run('CREATE ROLE "é" SUPERUSER; CREATE ROLE "Ã©" SUPERUSER')
+    cluster.primary.run('CREATE ROLE "é" SUPERUSER; CREATE ROLE "Ã©" SUPERUSER; CREATE ROLE "表" SUPERUSER')
 
 
 def in_hex(expression: str) -> str:
@@ -39,6 +43,10 @@ def named(sql: str) -> bytes:
 
 def in_latin1(sql: str) -> bytes:
     return wire.message(b"Q", wire.cstr(sql.encode("latin1")))
+
+
+def in_sjis(sql: str) -> bytes:
+    return wire.query(sql.encode("sjis"))
 
 
 def pipeline(*statements: str) -> bytes:
@@ -62,6 +70,10 @@ SETTINGS = {
     "a failed transaction": ["BEGIN", LATIN1, "SELECT 1/0", "ROLLBACK; SET app.v = 'é'"],
     "a savepoint": ["BEGIN", LATIN1, "SAVEPOINT p", UTF8, "SELECT 1/0", "ROLLBACK TO p; SET app.v = 'é'", "COMMIT"],
     "a backslash": [rf"{NONSTANDARD}; SET search_path = 'a\\b'"],
+    "a letter under nonstandard strings": [NONSTANDARD, "SET search_path = 'é', public"],
+    "an escape under nonstandard strings": [NONSTANDARD, r"SET app.v = 'a\\b\101'", "SET app.w = 'é'"],
+    "a change that a request undoes": [pipeline(NONSTANDARD, "RESET ALL"), r"SET search_path = 'a\'"],
+    "a backslash as second byte": [SJIS, in_sjis("SET app.v = '表'; SET search_path = '表' /* 表 */"), UTF8],
     "a Unicode escape": [rf"{NONSTANDARD}; SET app.v = U&'\00e9'"],
     "an escaped quote": [r"SET backslash_quote = off; SET app.v = E'\''"],
 }
@@ -182,3 +194,131 @@ def test_random_changes_of_lexical_settings(cluster):
             expect(client, read, outcome(direct, read))
 
     play(cluster, run_case, MODES)
+
+
+def check_scripts(cluster, scripts: dict[str, list]) -> None:
+    """Compares the answer to each request with that of a direct connection."""
+    def answer_to(client: wire.Wire, request: stages.Request) -> tuple:
+        answer = ask(client, request)
+        return ([each.body for each in answer.messages if each.kind == "D"], (answer.error or {}).get("C"),
+                [each["C"] for each in answer.notices])
+
+    def run_case(stage: Stage) -> None:
+        stage.define("CREATE TABLE t AS SELECT 1 AS v; CREATE FUNCTION change(name text, value text) RETURNS void"
+                     " LANGUAGE plpgsql AS $$BEGIN EXECUTE 'SET ' || name || ' = ' || value; END$$")
+        failures = []
+        for name, requests in scripts.items():
+            with stage.client() as client, stage.direct() as direct:
+                for each in requests:
+                    got, wanted = answer_to(client, each), answer_to(direct, each)
+                    if got != wanted:
+                        failures.append(f"{name}: {stages.shown(each)}: wanted {wanted}, got {got}")
+                        break
+        assert not failures, "\n    ".join(failures)
+
+    play(cluster, run_case, ALL_MODES)
+
+
+HIDDEN_NONSTANDARD = "SELECT change('standard_conforming_strings', 'off')"
+# In transaction pooling, this closes the statements that sessions share.
+LIST_STATEMENTS = "SELECT FROM pg_prepared_statements WHERE false"
+
+
+def test_prepared_statements_keep_their_text_after_unknown_code(cluster):
+    backslash, letter = named(r"SELECT 'a\b'"), named("SELECT 'é'")
+    check_scripts(cluster, {
+        "an escape under SJIS": [backslash, SJIS, rf"{NONSTANDARD}; SELECT 'x\101'", RUN_NAMED],
+        "a comment": [letter, NONSTANDARD, "SET client_encoding = LATIN1 /* é */", RUN_NAMED],
+        "an unreadable text": [letter, NONSTANDARD, rf"{LATIN1}; SELECT 'it\'s'", LIST_STATEMENTS, RUN_NAMED],
+        "a function": [backslash, HIDDEN_NONSTANDARD, LIST_STATEMENTS, RUN_NAMED, r"SELECT 'a\b'"],
+        "a function in a transaction": [letter, "BEGIN", "SELECT change('client_encoding', 'LATIN1')",
+                                        LIST_STATEMENTS, RUN_NAMED, "COMMIT", "SELECT 'é'"],
+        "a function in the same request": [backslash, LIST_STATEMENTS,
+                                           parse(HIDDEN_NONSTANDARD) + bind() + execute() + RUN_NAMED],
+        "a computed set_config()": [backslash, "SELECT set_config('standard_conforming_strings', (v = 0)::text, false)"
+                                    " FROM t", LIST_STATEMENTS, RUN_NAMED],
+        "a Parse after the function": [HIDDEN_NONSTANDARD, backslash, LIST_STATEMENTS, RUN_NAMED,
+                                       "SELECT change('standard_conforming_strings', 'on')", LIST_STATEMENTS,
+                                       RUN_NAMED],
+        "a PREPARE after the function": [HIDDEN_NONSTANDARD, r"PREPARE p AS SELECT 'a\b'", "RESET ALL", "SELECT 1",
+                                         "EXECUTE p", "EXECUTE p"],
+    })
+
+
+def test_sql_finds_prepared_statements_under_any_lexical_settings(cluster):
+    prepare_p = "PREPARE p(text) AS SELECT $1"
+    check_scripts(cluster, {
+        sql: [change, prepare_p, in_sjis(sql) if change == SJIS else sql, "EXECUTE p('a')"]
+        for change, sql in ((NONSTANDARD, "EXECUTE p('é')"), (NONSTANDARD, r"EXECUTE p('a\\b')"),
+                            (NONSTANDARD, r"EXECUTE p('it\'s')"), (NONSTANDARD, "DEALLOCATE p /* é */"),
+                            (NONSTANDARD, r"PREPARE p AS SELECT 'a\\b'"), (NONSTANDARD, r"PREPARE p AS SELECT 'it\'s'"),
+                            (NONSTANDARD, r"DEALLOCATE p; PREPARE p(text) AS SELECT 'it\'s'"),
+                            (SJIS, "EXECUTE p('表')"), (SJIS, "EXECUTE p(E'表')"))})
+
+
+def test_explain_route_under_nonstandard_strings(cluster):
+    with Stage(cluster, {}) as stage:
+        client = stage.client()
+        run(client, NONSTANDARD, "EXPLAIN (ROUTE) SELECT 'é'", r"EXPLAIN (ROUTE) SELECT 'a\\b'")
+
+
+def test_names_that_the_encoding_cannot_represent(cluster):
+    rest = ["SET NAMES 'WIN1251'", "SELECT * FROM t", "BEGIN", named("SELECT 1"), RUN_NAMED, "SELECT * FROM t",
+            "COMMIT", "SELECT * FROM t", ON_PRIMARY + "SELECT * FROM t",
+            "BEGIN", "SELECT change('work_mem', 'DEFAULT')", "SELECT * FROM t", "COMMIT", "SELECT * FROM t"]
+    check_scripts(cluster, {each: [each, *rest] for each in (
+        "SET search_path = '表', public", 'SET ROLE "表"', 'SET SESSION AUTHORIZATION "表"', "SET app.v = '表'",
+        "SELECT set_config('search_path', '表, public', false)")})
+
+
+def test_the_cache_follows_standard_conforming_strings(cluster):
+    with Stage(cluster, stages.CACHED_SESSIONS["session pooling with cache"]) as stage:
+        read = r"SELECT 'a\\b'"
+        standard, other = stage.client(), stage.client()
+        run(other, NONSTANDARD, "SET escape_string_warning = off")  # a result with a warning is not cached
+        stage.warm_up(standard, read)
+        stage.warm_up(other, read)
+        expect(standard, read, r"a\\b")
+        expect(other, read, r"a\b")
+        for _ in range(stages.READ_COUNT):
+            assert not stage.is_hit(other, r"SELECT timestamptz 'n\157w'")
+
+
+def test_no_statement_hides_in_a_string(cluster):
+    """If a server runs the SET of a generated text, pgtorii must have seen it, or have pinned the session."""
+    pieces = [b"'", b"'", b"\\", b"\\'", b"\x95", b"\x95\x5c", b"\xb1", b"\x81\x5f", b"\xa5\x5c",
+              b"\x81\x30\x81\x30", b"a"]
+    rng = random.Random(1)
+    with Stage(cluster, ONE_CONNECTION) as stage:
+        set_count = 0
+        for encoding in ("UTF8", "SJIS", "SHIFT_JIS_2004", "BIG5", "GBK", "GB18030"):
+            for strings in ("off",) if encoding == "UTF8" else ("on", "off"):
+                start_up = {"client_encoding": encoding, "options": f"-c standard_conforming_strings={strings}"}
+                with stage.client(**start_up) as client, stage.direct(**start_up) as direct:
+                    for _ in range(150):
+                        text = (b"SELECT " + rng.choice((b"'", b"E'")) + b"".join(rng.choices(pieces, k=2))
+                                + rng.choice((b"'; SET work_mem = 77; --'", b"' --'; SET work_mem = 77")))
+                        if ask(direct, wire.query(text)).error or outcome(direct, "SHOW work_mem") != "77kB":
+                            continue
+                        set_count += 1
+                        run(direct, "RESET work_mem")
+                        run(client, wire.query(text))
+                        for read in ("SHOW work_mem", ON_PRIMARY + "SHOW work_mem"):
+                            expect(client, read, "77kB", repr(text))
+                        run(client, "DISCARD ALL")
+        assert set_count > 100
+
+
+def test_no_call_hides_behind_a_change_in_the_same_request(cluster):
+    def without_sync(*statements: str) -> bytes:
+        return b"".join(parse(each) + bind() + execute() for each in statements)
+
+    call = ", set_config('work_mem', '77', false)"
+    check_scripts(cluster, {name: [request, "SHOW work_mem", ON_PRIMARY + "SHOW work_mem", "SHOW work_mem"]
+                            for name, request in {
+        "a Parse": without_sync(NONSTANDARD, r"SELECT 'a\' --'" + call) + SYNC,
+        "a Query": without_sync(NONSTANDARD) + wire.query(r"SELECT 'a\' --'; SET work_mem = 77"),
+        "set_config()": without_sync("SELECT set_config('standard_conforming_strings', 'no', true)",
+                                     r"SELECT 'a\' --'" + call) + SYNC,
+        "an encoding": without_sync(SJIS) + in_sjis("SELECT E'表'; SET work_mem = 77 --'"),
+    }.items()})
