@@ -68,6 +68,9 @@ void causal_sampler::step(clock::time_point now)
         if (board_.take_want()) {
             last_call_ = now;
             full_rate_until_ = std::max(full_rate_until_, now + use_lifetime);
+            for (auto& each : nodes_) {
+                if (!each.has_failed) each.next = std::min(each.next, now + poll_);
+            }
         }
         read_requests(now);
         if (!is_awake_)

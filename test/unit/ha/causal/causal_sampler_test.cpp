@@ -381,7 +381,7 @@ TEST_CASE("Constant writes are sampled less often while no read depends on them"
     CHECK(samples_in(1s, nothing) == 100);
     samples_in(200ms, nothing);
     CHECK(samples_in(1s, nothing) == 10);
-    CHECK(samples_in(1s, [&] { at.board.want(); }) >= 90);
+    CHECK(samples_in(1s, [&] { at.board.want(); }) >= 99);
 }
 
 TEST_CASE("A standby makes progress at any lag, and a paused one keeps its ticket")
