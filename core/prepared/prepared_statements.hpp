@@ -71,6 +71,9 @@ struct prepared_statement {
     session_settings::text_settings_ptr text_settings;
     std::string search_path;  ///< Of then: the statement that had set it.
     bool is_unread = false;   ///< Its session has discarded its plan.
+    /// Its Parse followed an Execute in one request. That may have changed a lexical setting, which
+    /// the server had not reported yet.
+    bool follows_execute = false;
     /// A server will read the text once more before it runs it.
     bool is_read_anew(const std::string& search_path_now) const
     {

@@ -45,7 +45,7 @@ setting_statement step_to(std::string_view name, const std::string& sql, bool is
     return {setting, is_local ? as_local(sql) : sql};
 }
 
-/// Returns the last token of a SET, without single quotes.
+/// Returns the last token of a SET, without quotes.
 std::string_view last_word_of(std::string_view set)
 {
     std::string_view last;
@@ -53,7 +53,7 @@ std::string_view last_word_of(std::string_view set)
     for (auto each = tokens.next(); each.kind != routing::token_kind::end; each = tokens.next()) {
         if (each.text != ";") last = each.text;
     }
-    return last.starts_with('\'') ? last.substr(1, last.size() - 2) : last;
+    return last.starts_with('\'') || last.starts_with('"') ? last.substr(1, last.size() - 2) : last;
 }
 
 }  // namespace
@@ -103,9 +103,10 @@ bool may_have_become_nonstandard(std::string_view name, const settings_by_name_p
     if (set == statement_in(before.get(), name)) return false;
     // Values have many spellings, so only the usual ones are trusted.
     constexpr std::array<std::string_view, 6> standard{"on",    "true",    "utf8",
-                                                       "utf-8", "unicode", "latin1"};
-    return !std::ranges::contains(standard,
-                                  lower_case(set.empty() ? at_start_up : last_word_of(set)));
+                                                       "utf-8", "unicode", "sql_ascii"};
+    const auto value = lower_case(set.empty() ? at_start_up : last_word_of(set));
+    return !std::ranges::contains(standard, value) && !value.starts_with("latin") &&
+           !value.starts_with("win125");
 }
 
 bool recorded_statement::operator==(const recorded_statement& other) const

@@ -102,7 +102,12 @@ void decode_message(session_state& session, protocol::frame_header header, std::
             // The server must reject a duplicate name itself, so it needs the existing statement.
             if (item.name_bytes > 0)
                 note_conflict(session.record, session.work(), item, parse->statement);
-            item.statement = statement_of(session.client, session.record, session.checkout, *parse);
+            const auto& work = session.work();
+            const bool follows_execute =
+                (session.transaction.is_in_request() && work.progress.has_executed) ||
+                work.request.find('E') != nullptr;
+            item.statement = statement_of(session.client, session.record, session.checkout, *parse,
+                                          follows_execute);
         }
         break;
     case 'B':

@@ -138,7 +138,7 @@ settings_by_name_ptr with_reported_settings(const client& client, const session_
 }
 
 prepared_ptr statement_of(const client& client, session_record& record, const checkout& checkout,
-                          const protocol::parse_message& parse)
+                          const protocol::parse_message& parse, bool follows_execute)
 {
     const auto has_types_of = [&parse](const prepared_statement& known) {
         if (known.inferred.are_known()) return false;  // this Parse infers them again
@@ -148,12 +148,15 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
         }
         return true;
     };
-    auto text_settings = with_reported_settings(client, record, checkout, parse.query,
-                                                record.settings.text_settings_now());
+    auto text_settings = record.settings.text_settings_now();
+    follows_execute = follows_execute && depends_on_lexical_settings(parse.query);
+    if (!follows_execute)
+        text_settings =
+            with_reported_settings(client, record, checkout, parse.query, std::move(text_settings));
     if (parse.statement.empty() && record.last_unnamed) {
         const auto& [known, rules] = *record.last_unnamed;
         if (known->text == parse.query && has_types_of(*known) && rules == client.rules() &&
-            known->text_settings == text_settings &&
+            known->text_settings == text_settings && known->follows_execute == follows_execute &&
             known->search_path == record.settings.search_path_now())
             return known;
     }
@@ -169,6 +172,7 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
         statement->facts = client.worker.declared_types.add_to(std::move(statement->facts),
                                                                statement->declared_types);
     statement->text_settings = std::move(text_settings);
+    statement->follows_execute = follows_execute;
     statement->search_path = record.settings.search_path_now();
     // A statement that names or lists prepared statements is not shared. Shared statements are
     // closed to hide them from it, and it must not be among them.

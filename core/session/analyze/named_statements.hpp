@@ -44,7 +44,7 @@ settings_by_name_ptr with_reported_settings(const client& client, const session_
 /// Returns the statement that a Parse creates. Reuses the last unnamed statement if the text is the
 /// same, as it often is with drivers that use no named statements.
 prepared_ptr statement_of(const client& client, session_record& record, const checkout& checkout,
-                          const protocol::parse_message& parse);
+                          const protocol::parse_message& parse, bool follows_execute = false);
 /// Records the prepared statements that this statement names or lists, for replay.
 void require_named_statements(const client& client, session_record& record, session_work& work,
                               const routing::statement_facts& facts);

@@ -167,11 +167,16 @@ settings_by_name_ptr with_doubtful_settings(const session_state& session,
                                             const prepared_statement& wanted,
                                             settings_by_name_ptr recorded)
 {
-    if (wanted.facts && depends_on_transaction_state(wanted.facts->first().kind)) return recorded;
+    using enum statement_kind;
+    const auto kind = wanted.facts ? wanted.facts->first().kind : unparsed;
+    if (wanted.follows_execute || depends_on_transaction_state(kind)) return recorded;
+    // A server reports a change only at the end of its request. The switch takes a snapshot, so
+    // that doubt is too weak for a statement that takes none.
+    const bool may_be_unreported =
+        session.work().progress.has_executed &&
+        !std::ranges::contains(std::array{set, show, listen, notify}, kind);
     for (const std::string name : {"client_encoding", "standard_conforming_strings"}) {
-        // A server reports a change only at the end of its request.
-        const bool may_differ =
-            session.client.changed_parameter(name) || session.work().progress.has_executed;
+        const bool may_differ = session.client.changed_parameter(name) || may_be_unreported;
         if (!may_differ || !depends_on(wanted.text, name)) continue;
         auto doubted = recorded ? *recorded : settings_by_name{};
         doubted[name].clear();

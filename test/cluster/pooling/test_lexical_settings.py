@@ -235,6 +235,8 @@ def test_prepared_statements_keep_their_text_after_unknown_code(cluster):
                                         LIST_STATEMENTS, RUN_NAMED, "COMMIT", "SELECT 'é'"],
         "a function in the same request": [backslash, LIST_STATEMENTS,
                                            parse(HIDDEN_NONSTANDARD) + bind() + execute() + RUN_NAMED],
+        "a Parse in the function's request": [parse(HIDDEN_NONSTANDARD) + bind() + execute() + backslash,
+                                              LIST_STATEMENTS, RUN_NAMED],
         "a computed set_config()": [backslash, "SELECT set_config('standard_conforming_strings', (v = 0)::text, false)"
                                     " FROM t", LIST_STATEMENTS, RUN_NAMED],
         "a Parse after the function": [HIDDEN_NONSTANDARD, backslash, LIST_STATEMENTS, RUN_NAMED,
