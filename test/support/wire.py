@@ -329,9 +329,9 @@ class Wire:
             found.messages.append(each)
             if each.kind == "S":
                 name, value = each.body.split(b"\0")[:2]
-                if self._is_reload_report(name.decode(), value.decode()):
+                if self._is_reload_report(name.decode(), value.decode(errors="replace")):
                     found.messages.pop()
-                self.parameters[name.decode()] = value.decode()
+                self.parameters[name.decode()] = value.decode(errors="replace")
             if each.kind in until:
                 break
         return found
