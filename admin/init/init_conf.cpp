@@ -86,6 +86,7 @@ public:
         set("pool_mode", "session",
             "use transaction to share server connections among connected clients");
         set("defer_state_check", "on", "dynamic SQL costs a session one state check a second");
+        set("analyze_nonstandard_texts", "on", "also balances sessions in encodings such as SJIS");
         set("catalog_read_ahead", "on", "looks up a schema's tables in batches");
         set("prepared_statement_memory_max", "1GB", "ends clients that leak prepared statements");
         set("fact_cache_size", "32MB", "for each worker; keeps thousands of statements parsed");

@@ -97,6 +97,13 @@ constexpr parameter relation_cache_and_misc_rows[] = {
         .range(1024, 16777216)
         .at_reload()
         .ours(),
+    row<&settings::analyze_nonstandard_texts>(
+        "analyze_nonstandard_texts", "off",
+        "Analyzes texts with a backslash or a non-ASCII character also under "
+        "standard_conforming_strings = off and in encodings such as SJIS, where their meaning is "
+        "certain. If off, such a text goes to the primary and pins the session.")
+        .at_reload()
+        .ours(),
     row<&settings::long_statement_size_max>(
         "long_statement_size_max", "4MB",
         "Maximum length of a statement that is buffered to find its effects, if greater than "

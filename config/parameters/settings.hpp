@@ -437,6 +437,7 @@ struct settings {
     std::chrono::milliseconds catalog_wait_timeout{};
     std::chrono::milliseconds catalog_check_interval{};
     bool catalog_read_ahead{};
+    bool analyze_nonstandard_texts{};
     config::pool_mode pool_mode{};
     string_list user_pool_mode_list;      ///< "name:mode"; comes before the next.
     string_list database_pool_mode_list;  ///< "name:mode"; comes before pool_mode.

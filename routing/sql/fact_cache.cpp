@@ -321,7 +321,9 @@ query_facts_ptr fact_cache::find(std::string_view sql, bool matches)
 query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rules& rules)
 {
     if (!rules.standard_conforming_strings || !rules.ascii_safe_encoding) [[unlikely]] {
-        auto facts = has_standard_tokens(sql, rules) ? find_or_analyze(sql, {}) : nullptr;
+        const bool may_read =
+            reads_nonstandard_ ? has_standard_tokens(sql, rules) : is_plain_ascii(sql);
+        auto facts = may_read ? find_or_analyze(sql, {}) : nullptr;
         if (facts && !depends_on_misread_string(*facts, sql, rules)) return facts;
         return std::make_shared<const query_facts>(unreadable(sql));
     }

@@ -49,8 +49,9 @@ public:
     /// digests.
     fact_cache(const cache_limits& limits, const analyze_limits& bounds, std::uint64_t seed);
 
-    /// Never null. Under other rules than the defaults, a text is unparsed if they may change its
-    /// tokens, or a string on which its facts depend.
+    /// Never null. Under other rules than the defaults, a text with a backslash or beyond ASCII is
+    /// unparsed. With set_reads_nonstandard(), that applies only if they may change its tokens, or
+    /// a string on which its facts depend.
     query_facts_ptr find_or_analyze(std::string_view sql, const text_rules& rules);
     /// Returns what a cache would, on any thread.
     static query_facts_ptr analyze_once(std::string_view sql, const analyze_limits& bounds);
@@ -68,6 +69,8 @@ public:
 
     /// analyze_bytes_max after a start or reload.
     void set_long_bytes(std::size_t bytes) { long_bytes_ = bytes; }
+    /// analyze_nonstandard_texts after a start or reload.
+    void set_reads_nonstandard(bool is_on) { reads_nonstandard_ = is_on; }
 
     const analyze_limits& bounds() const { return bounds_; }
     /// Uses an analysis that another thread has made, as long as the caller keeps it.
@@ -115,6 +118,7 @@ private:
     analyze_limits bounds_;
     std::uint64_t seed_;
     std::size_t long_bytes_ = SIZE_MAX;
+    bool reads_nonstandard_ = false;
     analyzer analyzer_;
     fact_table known_;
     std::vector<std::weak_ptr<const analyzed_text>> borrowed_;

@@ -30,6 +30,7 @@ void worker_context::apply_settings()
 {
     limits_ = client_limits_of(*settings, services.descriptor_count_max);
     facts.set_long_bytes(static_cast<std::size_t>(settings->analyze_bytes_max));
+    facts.set_reads_nonstandard(settings->analyze_nonstandard_texts);
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
     queries.resize(static_cast<std::size_t>(settings->query_stats_size));
     times_statements = queries.is_enabled() || settings->log_min_duration_statement.count() >= 0;

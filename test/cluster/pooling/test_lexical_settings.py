@@ -16,8 +16,9 @@ SET_UP_ON_STANDBY = {"set-up on a standby": {"load_balance_driver_transactions":
 LATIN1, UTF8 = "SET NAMES 'LATIN1'", "SET NAMES 'UTF8'"
 NONSTANDARD = "SET standard_conforming_strings = off"
 SJIS = "SET NAMES 'SJIS'"
+ANALYZED = {"analyze_nonstandard_texts": "on"}
 AS_BY_INIT = {"load_balance_driver_transactions": "on", "causal_reads": "global", "defer_state_check": "on",
-              "user_redirect_preference_list": ".*:standby"}
+              "user_redirect_preference_list": ".*:standby"} | ANALYZED
 ALL_MODES = MODES | {f"{name} as by init": mode | AS_BY_INIT for name, mode in stages.UNCACHED.items()}
 
 
@@ -102,7 +103,7 @@ def check_each(stage: Stage, cases: dict[str, list], read: stages.Request, **sta
 
 
 def test_settings_keep_their_values(cluster):
-    play(cluster, lambda stage: check_each(stage, SETTINGS, READ_SETTINGS), MODES | SET_UP_ON_STANDBY)
+    play(cluster, lambda stage: check_each(stage, SETTINGS, READ_SETTINGS), MODES | SET_UP_ON_STANDBY, **ANALYZED)
 
 
 def test_settings_keep_their_values_under_startup_parameters(cluster):
@@ -258,8 +259,17 @@ def test_sql_finds_prepared_statements_under_any_lexical_settings(cluster):
                             (SJIS, "EXECUTE p('表')"), (SJIS, "EXECUTE p(E'表')"))})
 
 
+def test_nonstandard_texts_are_balanced_only_on_request(cluster):
+    for settings, server in (({}, cluster.primary), (ANALYZED, cluster.standbys[0])):
+        with Stage(cluster, settings) as stage:
+            client = stage.client()
+            run(client, NONSTANDARD)
+            expect(client, "SELECT inet_server_port()", str(cluster.standbys[0].port))
+            expect(client, "SELECT inet_server_port() WHERE 'é' <> ''", str(server.port))
+
+
 def test_explain_route_under_nonstandard_strings(cluster):
-    with Stage(cluster, {}) as stage:
+    with Stage(cluster, ANALYZED) as stage:
         client = stage.client()
         run(client, NONSTANDARD, "EXPLAIN (ROUTE) SELECT 'é'", r"EXPLAIN (ROUTE) SELECT 'a\\b'")
 
@@ -274,7 +284,7 @@ def test_names_that_the_encoding_cannot_represent(cluster):
 
 
 def test_the_cache_follows_standard_conforming_strings(cluster):
-    with Stage(cluster, stages.CACHED_SESSIONS["session pooling with cache"]) as stage:
+    with Stage(cluster, stages.CACHED_SESSIONS["session pooling with cache"] | ANALYZED) as stage:
         read = r"SELECT 'a\\b'"
         standard, other = stage.client(), stage.client()
         run(other, NONSTANDARD, "SET escape_string_warning = off")  # a result with a warning is not cached
@@ -291,7 +301,7 @@ def test_no_statement_hides_in_a_string(cluster):
     pieces = [b"'", b"'", b"\\", b"\\'", b"\x95", b"\x95\x5c", b"\xb1", b"\x81\x5f", b"\xa5\x5c",
               b"\x81\x30\x81\x30", b"a"]
     rng = random.Random(1)
-    with Stage(cluster, ONE_CONNECTION) as stage:
+    with Stage(cluster, ONE_CONNECTION | ANALYZED) as stage:
         set_count = 0
         for encoding in ("UTF8", "SJIS", "SHIFT_JIS_2004", "BIG5", "GBK", "GB18030"):
             for strings in ("off",) if encoding == "UTF8" else ("on", "off"):

@@ -741,7 +741,7 @@ def test_what_interleaved_sessions_see(cluster):
 
 
 def test_a_setting_in_a_text_that_only_the_server_can_read(cluster):
-    escaped = r"SET app.tenant = 'it\'s'"
+    escaped = "SET app.tenant = 'back\\\\slash'"
     assert keeps(cluster, "SET standard_conforming_strings = off", escaped)
     assert not keeps(cluster, "SET standard_conforming_strings = off", escaped, "DISCARD ALL")
 

@@ -218,10 +218,11 @@ TEST_CASE("What the cache answers is what analysis answers")
         }
         // Under standard_conforming_strings = off a backslash may hide a quote.
         const auto other = cache.find_or_analyze(text, text_rules{false, true});
-        const bool is_read = !text.contains('\\') || other->is_parsed ||
-                             other->first().destination == destination::local;
-        const auto expected_other = is_read ? expected : dump(unreadable(text), text);
-        if (dump(*other, text) != expected_other && (is_read || facts.is_parsed)) {
+        const bool is_clear = std::all_of(text.begin(), text.end(), [](char c) {
+            return static_cast<unsigned char>(c) < 0x80 && c != '\\';
+        });
+        const auto expected_other = is_clear ? expected : dump(unreadable(text), text);
+        if (dump(*other, text) != expected_other) {
             INFO("text under other rules: " << text);
             CHECK(dump(*other, text) == expected_other);
         }
@@ -331,6 +332,22 @@ TEST_CASE("A text that reads like the key of another is a text of its own")
     CHECK_FALSE(like_key->is_parsed);
     CHECK(cache.find_or_analyze("SELECT a FROM t WHERE b = 2", plain) == known);
     CHECK(cache.find_or_analyze("SELECT a FROM t WHERE b = \x02", plain) == like_key);
+}
+
+TEST_CASE("Under other lexical rules only unmistakable texts are read")
+{
+    fact_cache cache({}, {}, 1);
+    for (const auto& rules : {text_rules{false, true}, text_rules{true, false}}) {
+        CHECK(cache.find_or_analyze("SELECT 'a'", rules)->is_parsed);
+        for (const char* text : {"SELECT 'a\\'", "SELECT '\x83\\'", "SELECT '\xC3\xA4'"}) {
+            INFO(text);
+            // Known or not under the usual rules.
+            cache.find_or_analyze(text, plain);
+            const auto facts = cache.find_or_analyze(text, rules);
+            CHECK_FALSE(facts->is_parsed);
+            CHECK(facts->first().effects_unknown);
+        }
+    }
 }
 
 TEST_CASE("Query patterns look at the exact text without its double quotes")

@@ -17,6 +17,7 @@ constexpr text_rules in_sjis{.ascii_safe_encoding = false};
 bool is_read(std::string_view sql, const text_rules& rules)
 {
     fact_cache cache({}, {}, 1);
+    cache.set_reads_nonstandard(true);
     cache.find_or_analyze(sql, {});  // a known text must get the same answer
     const auto facts = cache.find_or_analyze(sql, rules);
     if (facts->first().kind != statement_kind::unparsed) return true;
