@@ -28,9 +28,10 @@ bool has_lasting_state(const session_state& session, const session_facts& facts)
     if (pins.state_description().empty() || session.channels.is_pin_brief()) return false;
     if (facts.activity == session_activity::leaving) return false;
     if (session.has_deferred_check() && !pins.has_found_state()) return pins.is_permanent();
+    // A busy session may yet give up its state, so only defer_state_check lets it count.
     if (session.checkout.shares_connections())
-        return facts.activity == session_activity::idle || pins.has_found_state() ||
-               pins.is_permanent();
+        return facts.activity == session_activity::idle || pins.is_permanent() ||
+               (pins.has_found_state() && session.client.settings->defer_state_check);
     return pins.has_state() || (has_unmovable_state(session) && !pins.is_check_due());
 }
 

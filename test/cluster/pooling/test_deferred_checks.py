@@ -291,7 +291,6 @@ def test_a_busy_session_with_state_gets_a_switchover_refused_before_any_client_i
     with scenario(1, pool_mode="transaction", **ON) as (_, gate):
         gate.cluster.run(DEFINITIONS)
         for is_deferred in (True, False):
-            gate.reload(defer_state_check="on" if is_deferred else "off")
             with gate.wire(application_name="leader") as leader:
                 if is_deferred:
                     defer(gate.cluster, leader)
@@ -299,6 +298,17 @@ def test_a_busy_session_with_state_gets_a_switchover_refused_before_any_client_i
                 leader.send(*[nap] * 600)
                 gate.cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
                 assert_is_refused_for_lock(gate)
+
+
+def test_by_default_a_switchover_waits_for_a_statement_that_gives_up_the_state():
+    with scenario(1, pool_mode="transaction", **ON | {"defer_state_check": "off"}) as (_, gate):
+        gate.cluster.run(DEFINITIONS)
+        with gate.wire(application_name="leader") as leader:
+            play(leader, "SELECT run('SELECT pg_advisory_lock(7)')")
+            leader.send(wire.query("SELECT run('SELECT pg_sleep(3), pg_advisory_unlock(7)')"))
+            gate.cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
+            assert gate.ask("J", 1) == PCP_DONE
+            assert leader.answer().error is None
 
 
 def test_a_switchover_waits_for_the_result_of_a_slow_check():
