@@ -18,8 +18,9 @@ config::diagnostic finding(config::severity level, std::string place, std::strin
 std::string cause_of(const ha::observation& observed)
 {
     if (!observed.message.empty()) return shortened(observed.message);
-    // The default message of this error names a timeout that `pgtorii check` does not use.
-    if (observed.failure == ha::errc::check_late) return "no response within connect_timeout";
+    // The error's default message names health_check_timeout, but another limit may apply.
+    if (observed.failure == ha::errc::check_late)
+        return "no response within connect_timeout or health_check_timeout";
     return observed.failure.message();
 }
 

@@ -42,7 +42,7 @@ namespace {
 
 using runtime::awaitable;
 
-constexpr std::chrono::seconds default_probe_timeout{10};   // used if connect_timeout is 0
+constexpr std::chrono::seconds default_probe_timeout{10};   // replaces a timeout of 0
 constexpr std::chrono::seconds password_tests_timeout{20};  // for all users together
 constexpr std::chrono::seconds memcached_timeout{2};
 constexpr std::chrono::seconds watchdog_timeout{3};
@@ -284,12 +284,14 @@ private:
         co_return failure ? failure.message() : std::string{};
     }
 
-    /// Returns the node's configuration with the given login, and with nonzero timeouts.
+    /// Returns the node's configuration with the given login, and with nonzero timeouts. As in
+    /// the running pgtorii, a login and its queries may take health_check_timeout.
     ha::node_config node_of(int id, const ha::check_login& as) const
     {
         auto node = conf_.node(id);
         if (node.connect_timeout.count() == 0) node.connect_timeout = default_probe_timeout;
-        node.check_timeout = node.connect_timeout;
+        if (node.check_timeout.count() == 0) node.check_timeout = default_probe_timeout;
+        node.check_timeout = std::max(node.check_timeout, node.connect_timeout);
         node.login = as;
         node.health_login = as;
         return node;

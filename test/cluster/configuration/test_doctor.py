@@ -160,7 +160,8 @@ def test_check_reports_servers_that_are_down_or_hang(cluster):
     standby = cluster.standbys[0]
     standby.freeze()
     try:
-        Doctor(*cluster.servers, connect_timeout=5000).has_one("node 1 ", "no response within connect_timeout")
+        Doctor(*cluster.servers, connect_timeout=5000, health_check_timeout=5).has_one(
+            "node 1 ", "no response within connect_timeout")
     finally:
         standby.thaw()
     cluster.wait_for_replay()
@@ -168,6 +169,16 @@ def test_check_reports_servers_that_are_down_or_hang(cluster):
     Doctor(*cluster.servers, backend_hostname2="127.0.0.1", backend_port2=closed_port).has_one(
         f"node 2 (127.0.0.1:{closed_port})", "Connection refused", "correct backend_hostname2 and backend_port2")
     Doctor(standby).has_one("there is no primary")
+
+
+def test_a_login_may_take_longer_than_connect_timeout(cluster):
+    cluster.primary.set("pre_auth_delay", "1")
+    try:
+        for limit in (20, 0):
+            doctor = Doctor(cluster.primary, connect_timeout=1000, health_check_timeout=limit)
+            assert not doctor.lines, doctor.lines
+    finally:
+        cluster.primary.set("pre_auth_delay", "0")
 
 
 def test_check_reports_two_primaries_a_disconnected_standby_and_a_foreign_server():

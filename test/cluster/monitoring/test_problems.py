@@ -103,7 +103,8 @@ def test_each_breakage_is_on_the_page_in_status_and_in_an_alert(cluster):
                 breakages.assert_alert(rest.get("/metrics").text, code)
                 assert rest.get("/api/overview").json["degraded"]
                 # `pgtorii check` tries identical credentials only once, as sr_check_user.
-                assert problem["hint"].replace("auth_password", "sr_check_password") in check_report(gate)
+                report = check_report(gate)
+                assert problem["hint"].replace("auth_password", "sr_check_password") in report, report
             wait_for_problems(rest)
             harness.wait_until(lambda: not breakages.codes_on_page(page), "the page shows no problem")
             assert json.loads(breakages.status(gate, "--json").stdout)["problems"] == []
