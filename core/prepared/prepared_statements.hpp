@@ -29,11 +29,11 @@ struct prepared_statement {
     std::uint64_t id = 0;
     /// Equal for statements of equal text, types and text settings, whose sessions share links;
     /// zero: shared with nobody.
-    std::uint64_t content = 0;
+    mutable std::uint64_t content = 0;
     std::string name;  ///< The client's, its significant part; empty: the unnamed statement.
     /// Its name on links where they are shared, so that equal names of several sessions don't meet,
     /// and equal contents do; empty: the client's.
-    std::string shared_name;
+    mutable std::string shared_name;
     const std::string& link_name() const { return shared_name.empty() ? name : shared_name; }
     std::string text;     ///< Of SQL: the PREPARE statement itself.
     bool is_sql = false;  ///< Made by PREPARE.
@@ -67,13 +67,11 @@ struct prepared_statement {
     {
         return bound_assignments.empty() ? facts->first().assignments : bound_assignments;
     }
-    /// By which its text was read: its constants keep what they meant then.
-    session_settings::text_settings_ptr text_settings;
+    /// By which its text was read: its constants keep what they meant then. The server
+    /// may correct them before it completes the Parse; see note_shown_setting().
+    mutable session_settings::text_settings_ptr text_settings;
     std::string search_path;  ///< Of then: the statement that had set it.
     bool is_unread = false;   ///< Its session has discarded its plan.
-    /// Its Parse followed an Execute in one request. That may have changed a lexical setting, which
-    /// the server had not reported yet.
-    bool follows_execute = false;
     /// A server will read the text once more before it runs it.
     bool is_read_anew(const std::string& search_path_now) const
     {

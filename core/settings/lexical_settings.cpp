@@ -1,6 +1,7 @@
 #include "core/settings/lexical_settings.hpp"
 
 #include "core/base/ascii.hpp"
+#include "core/base/sql_text.hpp"
 #include "core/settings/setting_kinds.hpp"
 #include "routing/sql/lexer.hpp"
 #include "routing/sql/set_config.hpp"
@@ -56,6 +57,18 @@ std::string_view last_word_of(std::string_view set)
     return last.starts_with('\'') || last.starts_with('"') ? last.substr(1, last.size() - 2) : last;
 }
 
+/// The inverse of statement_in().
+settings_by_name_ptr with_statement(const settings_by_name_ptr& settings, std::string_view name,
+                                    std::string set)
+{
+    auto changed = settings ? *settings : settings_by_name{};
+    if (set.empty())
+        changed.erase(std::string{name});
+    else
+        changed[std::string{name}] = std::move(set);
+    return changed.empty() ? nullptr : std::make_shared<settings_by_name>(std::move(changed));
+}
+
 }  // namespace
 
 bool is_lexical_setting(std::string_view name)
@@ -86,14 +99,20 @@ settings_by_name_ptr with_lexical_settings(const settings_by_name_ptr& settings,
     for (const auto name : lexical_names) {
         auto wanted = statement_in(read_under.get(), name);
         if (wanted == statement_in(settings.get(), name) || !depends_on(sql, name)) continue;
-        auto changed = result ? *result : settings_by_name{};
-        if (wanted.empty())
-            changed.erase(std::string{name});
-        else
-            changed[std::string{name}] = std::move(wanted);
-        result = changed.empty() ? nullptr : std::make_shared<settings_by_name>(std::move(changed));
+        result = with_statement(result, name, std::move(wanted));
     }
     return result;
+}
+
+settings_by_name_ptr with_value(const settings_by_name_ptr& settings, std::string_view name,
+                                std::string_view value, std::string_view at_start_up)
+{
+    const auto set = statement_in(settings.get(), name);
+    if (lower_case(set.empty() ? at_start_up : last_word_of(set)) == lower_case(value))
+        return settings;
+    if (value == at_start_up) return with_statement(settings, name, {});
+    return with_statement(settings, name,
+                          "SET " + std::string{name} + " = " + quote_literal(value, false));
 }
 
 bool may_have_become_nonstandard(std::string_view name, const settings_by_name_ptr& before,

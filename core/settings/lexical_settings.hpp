@@ -4,6 +4,7 @@
 // client_encoding, standard_conforming_strings and backslash_quote. A server applies them when it
 // receives a Query or a Parse, so a stored text must be sent again under the values of that moment.
 
+#include <array>
 #include <map>
 #include <memory>
 #include <string>
@@ -25,6 +26,10 @@ struct setting_statement {
 
 bool is_lexical_setting(std::string_view name);
 
+/// The lexical settings that a server reports with ParameterStatus.
+inline constexpr std::array<std::string_view, 2> reported_lexical_names{
+    "client_encoding", "standard_conforming_strings"};
+
 /// Returns true if `name` is a lexical setting that may change or invalidate `sql`.
 bool depends_on(std::string_view sql, std::string_view name);
 bool depends_on_lexical_settings(std::string_view sql);
@@ -34,6 +39,11 @@ bool depends_on_lexical_settings(std::string_view sql);
 settings_by_name_ptr with_lexical_settings(const settings_by_name_ptr& settings,
                                            std::string_view sql,
                                            const settings_by_name_ptr& read_under);
+
+/// Returns `settings`, changed so that `name` has `value`. Returns the same pointer if it is
+/// evident that no change is needed.
+settings_by_name_ptr with_value(const settings_by_name_ptr& settings, std::string_view name,
+                                std::string_view value, std::string_view at_start_up);
 
 /// Returns true if `name` has changed from `before` to `after`, and its new value may be one under
 /// which the lexer misreads texts. `name` is client_encoding or standard_conforming_strings.

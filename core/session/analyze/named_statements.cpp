@@ -1,6 +1,5 @@
 #include "core/session/analyze/named_statements.hpp"
 
-#include "core/base/sql_text.hpp"
 #include "protocol/client_messages.hpp"
 
 #include <algorithm>
@@ -43,6 +42,13 @@ std::vector<prepared_ptr> all_statements(const session_record& record, const ses
     std::erase_if(all, [](const prepared_ptr& each) { return each->is_cut || each->is_command(); });
     std::ranges::sort(all, {}, &prepared_statement::id);
     return all;
+}
+
+std::string_view value_at_login(const server_connection& server, std::string_view name)
+{
+    const auto found = std::ranges::find(server.parameters, name,
+                                         &protocol::startup_parameters::value_type::first);
+    return found == server.parameters.end() ? std::string_view{} : found->second;
 }
 
 }  // namespace
@@ -118,23 +124,33 @@ prepared_ptr as_parsed_now(const client& client, session_record& record, prepare
 
 settings_by_name_ptr with_reported_settings(const client& client, const session_record& record,
                                             const checkout& checkout, std::string_view sql,
-                                            settings_by_name_ptr recorded)
+                                            settings_by_name_ptr recorded, bool are_current)
 {
-    const auto has_run_unknown_code = [](const auto& server) {
-        return !routing::is_unlikely(server->residue.uncertainty());
-    };
-    if (std::ranges::none_of(checkout.connections, has_run_unknown_code)) return recorded;
-    for (const std::string name : {"client_encoding", "standard_conforming_strings"}) {
-        const auto* const value = client.changed_parameter(name);
-        // A server reports a SET only at the end of its request.
-        if (!value || !depends_on(sql, name) ||
+    const auto server = std::ranges::find_if(checkout.connections, [](const auto& each) {
+        return !routing::is_unlikely(each->residue.uncertainty());
+    });
+    if (server == checkout.connections.end()) return recorded;
+    for (const auto name : reported_lexical_names) {
+        if (!depends_on(sql, name)) continue;
+        if (!are_current &&
             record.settings.uncommitted_change_of(name) != routing::setting_change::none)
             continue;
-        auto corrected = recorded ? *recorded : settings_by_name{};
-        corrected[name] = "SET " + name + " = " + quote_literal(*value, false);
-        recorded = std::make_shared<settings_by_name>(std::move(corrected));
+        const auto at_login = value_at_login(**server, name);
+        const auto* const changed = client.changed_parameter(name);
+        if (changed || are_current)
+            recorded = with_value(recorded, name, changed ? *changed : at_login, at_login);
     }
     return recorded;
+}
+
+void note_shown_setting(const server_connection& server, const prepared_statement& statement,
+                        std::string_view value)
+{
+    // No encoding has such a name.
+    const std::string_view name =
+        value == "on" || value == "off" ? "standard_conforming_strings" : "client_encoding";
+    statement.text_settings =
+        with_value(statement.text_settings, name, value, value_at_login(server, name));
 }
 
 prepared_ptr statement_of(const client& client, session_record& record, const checkout& checkout,
@@ -148,15 +164,16 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
         }
         return true;
     };
-    auto text_settings = record.settings.text_settings_now();
-    follows_execute = follows_execute && depends_on_lexical_settings(parse.query);
-    if (!follows_execute)
-        text_settings =
-            with_reported_settings(client, record, checkout, parse.query, std::move(text_settings));
-    if (parse.statement.empty() && record.last_unnamed) {
+    auto text_settings =
+        with_reported_settings(client, record, checkout, parse.query,
+                               record.settings.text_settings_now(), !follows_execute);
+    // note_shown_setting() may change the statement, which must then belong to one Parse only.
+    const bool is_reusable =
+        parse.statement.empty() && !(follows_execute && depends_on_lexical_settings(parse.query));
+    if (is_reusable && record.last_unnamed) {
         const auto& [known, rules] = *record.last_unnamed;
         if (known->text == parse.query && has_types_of(*known) && rules == client.rules() &&
-            known->text_settings == text_settings && known->follows_execute == follows_execute &&
+            known->text_settings == text_settings &&
             known->search_path == record.settings.search_path_now())
             return known;
     }
@@ -172,7 +189,6 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
         statement->facts = client.worker.declared_types.add_to(std::move(statement->facts),
                                                                statement->declared_types);
     statement->text_settings = std::move(text_settings);
-    statement->follows_execute = follows_execute;
     statement->search_path = record.settings.search_path_now();
     // A statement that names or lists prepared statements is not shared. Shared statements are
     // closed to hide them from it, and it must not be among them.
@@ -181,7 +197,7 @@ prepared_ptr statement_of(const client& client, session_record& record, const ch
         statement->content = content_of(client, record, *statement);
         if (statement->content != 0) statement->shared_name = shared_name_of(statement->content);
     }
-    if (parse.statement.empty()) {
+    if (is_reusable) {
         auto& last = record.last_unnamed;
         if (!last) last = std::make_unique<session_record::unnamed_statement>();
         last->made = statement;

@@ -37,10 +37,15 @@ void for_each_nested_statement(const session_record& record, const session_work&
 /// note_reading() replaces the old statement once the server has done so.
 prepared_ptr as_parsed_now(const client& client, session_record& record, prepared_ptr known);
 /// Returns `recorded`, corrected by the lexical settings that the server has reported, if unknown
-/// code may have changed one on which `sql` depends.
+/// code may have changed one on which `sql` depends. Unless `are_current`, the reports may describe
+/// another point of the request, so a SET of the transaction prevails.
 settings_by_name_ptr with_reported_settings(const client& client, const session_record& record,
                                             const checkout& checkout, std::string_view sql,
-                                            settings_by_name_ptr recorded);
+                                            settings_by_name_ptr recorded, bool are_current);
+/// Records the value of a lexical setting that `server` has shown just before the Parse of
+/// `statement`.
+void note_shown_setting(const server_connection& server, const prepared_statement& statement,
+                        std::string_view value);
 /// Returns the statement that a Parse creates. Reuses the last unnamed statement if the text is the
 /// same, as it often is with drivers that use no named statements.
 prepared_ptr statement_of(const client& client, session_record& record, const checkout& checkout,

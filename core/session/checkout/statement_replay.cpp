@@ -73,6 +73,15 @@ prepared_statement placeholder_for(session_record& record, const prepared_statem
     return placeholder;
 }
 
+/// Returns true if the answer of show_lexical_settings() for the statement may be outstanding.
+bool may_await_settings(const session_work& work, const prepared_ptr& statement)
+{
+    bool is_pending = false;
+    work.pending.parses().for_each(
+        [&](const prepared_ptr& each) { is_pending = is_pending || each == statement; });
+    return is_pending && depends_on_lexical_settings(statement->text);
+}
+
 /// Prepares the missing statements that a message names in SQL. They are sent just before the
 /// message in the same request, so no wait is needed. The client receives any error.
 void replay_named(session_state& session, server_connection& server, const request_message& item)
@@ -84,7 +93,8 @@ void replay_named(session_state& session, server_connection& server, const reque
     const bool replays_all = must_replay_all(record, server, needed, are_listed);
     const bool runs_them = item.statement->is_sql || !needs_only_name(*item.facts());
     for (const auto& each : needed) {
-        if (!replays_all && !lacks_statement(record, server, *each, each->name)) continue;
+        const bool is_renewed = replays_all && !may_await_settings(session.work(), each);
+        if (!is_renewed && !lacks_statement(record, server, *each, each->name)) continue;
         replay_in_request(session, server, runs_them ? *each : placeholder_for(record, *each));
     }
 }
@@ -161,28 +171,114 @@ void synchronize_object(session_state& session, server_connection& server,
     }
 }
 
+/// Returns true if user code, even unlikely or trusted code, may have changed how `server` reads
+/// `sql` now.
+bool may_misread(const session_state& session, const server_connection& server,
+                 std::string_view sql)
+{
+    const auto& left = server.residue;
+    if (!left.has(residue::unknown_state) &&
+        !(left.has(residue::names_by_code) && left.has(residue::hidden_settings)))
+        return false;
+    const bool has_executed =
+        session.transaction.is_in_request() && session.work().progress.has_executed;
+    return std::ranges::any_of(reported_lexical_names, [&](std::string_view name) {
+        return (has_executed || session.client.changed_parameter(name)) && depends_on(sql, name);
+    });
+}
+
+bool takes_no_snapshot(const prepared_statement& statement)
+{
+    using enum statement_kind;
+    const auto kind = statement.facts ? statement.facts->first().kind : unparsed;
+    return depends_on_transaction_state(kind) ||
+           std::ranges::contains(std::array{set, show, listen, notify}, kind);
+}
+
 /// Returns `recorded` with an empty statement for each lexical setting that matters to `wanted`,
 /// and that user code may have changed. A switch from there sets it in any case.
 settings_by_name_ptr with_doubtful_settings(const session_state& session,
                                             const prepared_statement& wanted,
                                             settings_by_name_ptr recorded)
 {
-    using enum statement_kind;
-    const auto kind = wanted.facts ? wanted.facts->first().kind : unparsed;
-    if (wanted.follows_execute || depends_on_transaction_state(kind)) return recorded;
+    if (wanted.facts && depends_on_transaction_state(wanted.facts->first().kind)) return recorded;
     // A server reports a change only at the end of its request. The switch takes a snapshot, so
     // that doubt is too weak for a statement that takes none.
     const bool may_be_unreported =
-        session.work().progress.has_executed &&
-        !std::ranges::contains(std::array{set, show, listen, notify}, kind);
-    for (const std::string name : {"client_encoding", "standard_conforming_strings"}) {
+        session.work().progress.has_executed && !takes_no_snapshot(wanted);
+    for (const auto name : reported_lexical_names) {
         const bool may_differ = session.client.changed_parameter(name) || may_be_unreported;
         if (!may_differ || !depends_on(wanted.text, name)) continue;
         auto doubted = recorded ? *recorded : settings_by_name{};
-        doubted[name].clear();
+        doubted[std::string{name}].clear();
         recorded = std::make_shared<settings_by_name>(std::move(doubted));
     }
     return recorded;
+}
+
+using after_execute = request_progress::after_execute;
+
+/// Returns true for a statement that does not notice whether it is the first of its transaction.
+bool is_data_statement(const routing::statement_facts& facts)
+{
+    using enum statement_kind;
+    constexpr std::array kinds{select, insert, update, delete_, merge, prepare};
+    return std::ranges::contains(kinds, facts.kind) ||
+           (facts.kind == unparsed && !facts.effects_unknown);
+}
+
+/// Updates `transaction_state` for a Bind or an Execute that is about to be sent.
+void follow_transaction(session_state& session, const server_connection& server,
+                        const request_message& item)
+{
+    using enum after_execute;
+    auto& state = session.work().progress.transaction_state;
+    if (item.type == 'B') {
+        if (state == has_ended) state = may_have_ended;  // its portal belongs to the next one
+        return;
+    }
+    const auto* const facts = item.facts() ? &item.facts()->first() : nullptr;
+    if (facts && facts->kind == statement_kind::empty) return;
+    if (facts && ends_transaction(*facts) && !facts->chain) {
+        state = session.is_main(server) ? has_ended : may_have_ended;
+        return;
+    }
+    // Statements such as VACUUM commit at once, but are refused unless they come first.
+    const bool may_be_first =
+        state == none ? session.transaction.status() == 'I' : state != continues;
+    const bool may_commit = !facts || may_need_own_request(*facts) ||
+                            (facts->kind == statement_kind::unparsed && facts->effects_unknown);
+    state = may_be_first && may_commit ? may_have_ended : continues;
+}
+
+/// A server reports a lexical setting only at the end of a request. If unknown code is involved, a
+/// Parse that follows an Execute is therefore preceded by SHOW, which takes no snapshot. Nothing
+/// waits for the answer (see note_shown_setting()), so the statement cannot be shared.
+void show_lexical_settings(session_state& session, server_connection& server,
+                           const request_message& parse)
+{
+    auto& work = session.work();
+    if (!parse.facts() || parse.extra().conflict) return;
+    const auto& statement = *parse.statement;
+    const auto state = work.progress.transaction_state;
+    const bool has_unknown_code = !routing::is_unlikely(server.residue.uncertainty());
+    if (has_unknown_code && state == after_execute::none) return;  // see with_reported_settings()
+    if (!may_misread(session, server, statement.text)) return;
+    statement.content = 0;
+    statement.shared_name.clear();
+    if (!has_unknown_code ||
+        (state == after_execute::may_have_ended && !is_data_statement(statement.facts->first())))
+        return;
+    internal_messages out{session.worker(), server, consumer::replay};
+    for (const auto name : reported_lexical_names) {
+        if (!depends_on(statement.text, name)) continue;
+        out.run(fmt::format("SHOW {}", name),
+                work.pending.add(protocol::expected_kind::execute, parse.statement));
+    }
+    // Let the next statement be the first of its transaction again.
+    if (state == after_execute::has_ended && session.is_main(server))
+        out.run("BEGIN").run("COMMIT");
+    out.send();
 }
 
 /// Returns statements that switch from the settings `from` to `to` and back, if user code may have
@@ -317,7 +413,12 @@ settings_switch settings_switch_for(session_state& session, const server_connect
     const auto needed = keeps_literals(record, wanted)
                             ? wanted.text_settings
                             : with_lexical_settings(current, wanted.text, wanted.text_settings);
-    if (!routing::is_unlikely(server.residue.uncertainty())) {
+    const bool has_unknown_code = !routing::is_unlikely(server.residue.uncertainty());
+    // No other session may adopt a statement whose reading the switch does not ensure.
+    if ((!has_unknown_code || takes_no_snapshot(wanted)) &&
+        may_misread(session, server, wanted.text))
+        wanted.content = 0;
+    if (has_unknown_code) {
         const auto assumed = with_doubtful_settings(session, wanted, current);
         return switch_with_saved_values(assumed, needed,
                                         session.transaction.status() != 'I' || assumed != current);
@@ -381,6 +482,8 @@ void close_dropped_statements(worker_context& worker, const session_record& reco
 void prepare_for_message(session_state& session, server_connection& server,
                          const request_message& item)
 {
+    if (item.type == 'P') show_lexical_settings(session, server, item);
+    if (item.type == 'B' || item.type == 'E') follow_transaction(session, server, item);
     // A plain read names no other statement.
     const auto* const facts = item.facts().get();
     const bool needs_checks = facts && !facts->is_plain_read;

@@ -54,10 +54,10 @@ internal_messages& internal_messages::describe_portal(std::string_view name)
     return expect(expected_kind::describe_portal);
 }
 
-internal_messages& internal_messages::execute(std::string_view portal)
+internal_messages& internal_messages::execute(std::string_view portal, std::uint32_t tag)
 {
     out_.execute(portal);
-    return expect(expected_kind::execute);
+    return expect(expected_kind::execute, tag);
 }
 
 internal_messages& internal_messages::close_statement(std::string_view name)
@@ -84,11 +84,11 @@ internal_messages& internal_messages::flush()
     return *this;
 }
 
-internal_messages& internal_messages::run(std::string_view sql)
+internal_messages& internal_messages::run(std::string_view sql, std::uint32_t tag)
 {
     // If the previous internal statement failed, it is still prepared.
     close_statement(internal_name).parse(internal_name, sql);
-    bind(internal_name, internal_name).execute(internal_name);
+    bind(internal_name, internal_name).execute(internal_name, tag);
     return close_portal(internal_name).close_statement(internal_name);
 }
 

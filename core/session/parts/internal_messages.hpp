@@ -39,14 +39,15 @@ public:
     internal_messages& bind(std::string_view portal, std::string_view statement);
     internal_messages& describe_statement(std::string_view name, std::uint32_t tag = 0);
     internal_messages& describe_portal(std::string_view name);
-    internal_messages& execute(std::string_view portal);
+    internal_messages& execute(std::string_view portal, std::uint32_t tag = 0);
     internal_messages& close_statement(std::string_view name);
     internal_messages& close_portal(std::string_view name);
     internal_messages& sync();
     internal_messages& flush();
 
     /// Runs statements as part of an extended request, without touching the unnamed objects.
-    internal_messages& run(std::string_view sql);
+    /// `tag` is that of the Execute.
+    internal_messages& run(std::string_view sql, std::uint32_t tag = 0);
     internal_messages& run_each(std::span<const std::string> statements);
     /// The same for a query that stays prepared under `name`.
     internal_messages& run_prepared(const std::string& name, std::string_view sql);

@@ -294,10 +294,12 @@ void on_completed(session_state& session, server_connection& server, const proto
             std::ranges::contains(textless, facts.kind)
                 ? std::string_view{}
                 : work.progress.locator.text_of(*work.request.facts, work.effects_text, index);
+        // PostgreSQL 13 reports a setting at once, and later versions at the end of the request.
+        const bool are_reports_current = !work.progress.has_executed && server.major_version > 13;
         apply(facts, text, facts.assignments,
               facts.kind == prepare
                   ? with_reported_settings(session.client, session.record, session.checkout, text,
-                                           work.effects_read_under)
+                                           work.effects_read_under, are_reports_current)
                   : work.effects_read_under);
         if (session.used_ids()) session.ids().on_completion(index, protocol::as_text(body));
     } else {
@@ -369,6 +371,11 @@ bool on_reply(session_state& session, server_connection& server, char type,
         if (reply.consumer == consumer::counter_baseline)
             (void)server.catalog_counters.take(first_column(protocol::as_text(body)).value_or(""),
                                                session.now());
+        else if (reply.consumer == consumer::replay && reply.tag != 0)
+            work.pending.answered(reply, [&](const prepared_ptr& parsed) {
+                note_shown_setting(server, *parsed,
+                                   first_column(protocol::as_text(body)).value_or(""));
+            });
         else if (auto* const result = work.internal.result())
             result->rows.emplace_back(protocol::as_text(body));
         return false;

@@ -286,6 +286,11 @@ public:
     core::commit_wait commit_wait;
     inserted_discard discard;
 
+    /// What the last Execute has done to its transaction. Only one that `continues` is unaffected
+    /// by an internal statement: the first of a transaction is special, as for VACUUM.
+    enum class after_execute : std::uint8_t { none, continues, has_ended, may_have_ended };
+    after_execute transaction_state = after_execute::none;
+
     // These independent fields record what the statements of the request have done.
     std::size_t statement_index = 0;     ///< The number of completed statements of a Query.
     routing::statement_locator locator;  ///< Of the statements of that Query.

@@ -334,3 +334,99 @@ def test_no_call_hides_behind_a_change_in_the_same_request(cluster):
                                      r"SELECT 'a\' --'" + call) + SYNC,
         "an encoding": without_sync(SJIS) + in_sjis("SELECT E'表'; SET work_mem = 77 --'"),
     }.items()})
+
+
+def unsynced(*statements: str) -> bytes:
+    return b"".join(parse(each) + bind() + execute() for each in statements)
+
+
+HIDDEN_STANDARD = "SELECT change('standard_conforming_strings', 'on')"
+HIDDEN_LATIN1, HIDDEN_UTF8 = (f"SELECT change('client_encoding', '{each}')" for each in ("LATIN1", "UTF8"))
+# It changes nothing, but that is not known before the session state check.
+UNKNOWN_CODE = "SELECT change('work_mem', 'DEFAULT')"
+# If one statement has a shared name, a list prepares all again, to keep their order.
+RUN_AGAIN = [parse("SELECT 1", "shared") + SYNC, LIST_STATEMENTS, RUN_NAMED, "SELECT 1", RUN_NAMED]
+
+
+def test_a_parse_after_an_execute_keeps_its_text(cluster):
+    scripts = {}
+    for text, there, back in ((r"SELECT 'a\b'", HIDDEN_NONSTANDARD, HIDDEN_STANDARD),
+                              ("SELECT " + in_hex("'é'"), HIDDEN_LATIN1, HIDDEN_UTF8)):
+        statement = parse(text, "s")
+        scripts |= {f"{name}, {text}": requests + RUN_AGAIN for name, requests in {
+            "an earlier request": [there, unsynced("BEGIN") + statement + SYNC, "COMMIT", back],
+            "the same request": [unsynced(there) + statement + SYNC, back],
+            "after a Flush": [unsynced(there) + wire.FLUSH + statement + SYNC, back],
+            "a change that is never reported": [unsynced(there) + statement + unsynced(back) + SYNC],
+            "a later change": [unsynced("SELECT 1") + statement + SYNC, there],
+            "a later change in the request": [unsynced(UNKNOWN_CODE) + statement + unsynced(there) + SYNC],
+            "a change back in the request": [there, unsynced(back) + statement + SYNC, there],
+            "a rollback": ["BEGIN", there, unsynced("ROLLBACK") + statement + SYNC, there],
+            "after DDL": [unsynced("BEGIN", there, "COMMIT", "DROP TABLE IF EXISTS u") + statement + SYNC, back],
+            "a list in the request": [parse("SELECT 1", "o") + SYNC, unsynced(there) + statement
+                                      + unsynced(back, LIST_STATEMENTS) + RUN_NAMED],
+        }.items()}
+    check_scripts(cluster, scripts)
+
+
+def test_unknown_code_overrides_a_set_for_a_prepared_statement(cluster):
+    overridden = ["BEGIN", NONSTANDARD, HIDDEN_STANDARD]
+    check_scripts(cluster, {
+        "a Parse": [*overridden, named(r"SELECT 'a\b'"), "COMMIT", HIDDEN_NONSTANDARD, *RUN_AGAIN],
+        "a PREPARE": [*overridden, r"PREPARE s AS SELECT 'a\b'", "ROLLBACK", "SELECT 1", *RUN_AGAIN],
+        "no report": [pipeline(NONSTANDARD, HIDDEN_STANDARD), named(r"SELECT 'a\b'"), *RUN_AGAIN],
+    })
+
+
+def test_no_client_gets_a_statement_that_was_read_under_hidden_settings(cluster):
+    def run_case(stage: Stage, sql: str, is_replayed: bool, before: list, prefix: bytes) -> None:
+        stage.define("CREATE FUNCTION strings(value text) RETURNS void LANGUAGE plpgsql"
+                     " AS $$BEGIN PERFORM set_config('standard_conforming_strings', value, true); END$$")
+        client, other = stage.client(), stage.client()
+        run(client, "SELECT strings('on')")
+        run(other, named(sql))
+        if is_replayed:
+            run(client, named(sql), LIST_STATEMENTS)
+        run(client, "BEGIN", *before, prefix + (RUN_NAMED if is_replayed else named(sql)), "ROLLBACK")
+        assert (outcome(other, RUN_NAMED) or outcome(other, "SHOW app.v")) == r"a\b", "the other client has misread"
+
+    hide = "SELECT strings('off')"
+    one = ONE_CONNECTION | {"load_balance_mode": "off"}
+    play(cluster, run_case, {policy: one | {"pin_unknown_functions": policy} for policy in ("audit", "trust")}, {
+        f"{'a replay' if is_replayed else 'a Parse'} of {sql} {when}": (sql, is_replayed, *requests)
+        for sql in (r"SELECT 'a\b'", r"SET app.v = 'a\b'")
+        for is_replayed in (False, True)
+        for when, requests in {"in the same request": ([], unsynced(hide)), "in the next one": ([hide], b""),
+                               "after an Execute": ([hide], unsynced("SELECT 1"))}.items()})
+
+
+def test_statements_do_not_notice_that_lexical_settings_are_read(cluster):
+    check_scripts(cluster, {request: [HIDDEN_NONSTANDARD, pipeline(*request.split("; "))] for request in (
+        "BEGIN; SET TRANSACTION ISOLATION LEVEL REPEATABLE READ /* é */; COMMIT",
+        "BEGIN; COMMIT; VACUUM t /* é */", "BEGIN; COMMIT; SET LOCAL app.v = 'é'", "VACUUM t; VACUUM t /* é */",
+        "BEGIN; COMMIT AND CHAIN; SELECT 'é'; SAVEPOINT p; COMMIT", "SELECT 1; VACUUM t /* é */")})
+
+
+def test_a_parse_follows_the_end_of_a_local_setting(cluster):
+    check_scripts(cluster, {"COMMIT": [
+        "BEGIN", UNKNOWN_CODE, "SET LOCAL standard_conforming_strings = off",
+        unsynced("COMMIT") + wire.FLUSH + named(r"SELECT 'a\b'"), *RUN_AGAIN]})
+
+
+def test_a_replayed_set_takes_no_snapshot(cluster):
+    check_scripts(cluster, {"SET LOCAL": [
+        named("SET LOCAL application_name = 'José'"), "SELECT change('work_mem', '77')", LIST_STATEMENTS,
+        unsynced("BEGIN") + bind(statement="s") + execute()
+        + pipeline("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ"), "SHOW transaction_isolation", "COMMIT"]})
+
+
+def test_the_cache_follows_the_default_of_standard_conforming_strings(cluster):
+    read = r"SELECT 'a\\b'"
+    settings = stages.CACHED_SESSIONS["session pooling with cache"] | {"load_balance_mode": "off"}
+    with Stage(cluster, settings | stages.NO_CATALOG_CHECKS) as stage:
+        client = stage.client()
+        stage.warm_up(client, read)
+        stage.callback(cluster.primary.set, "standard_conforming_strings", "on")
+        cluster.primary.set("standard_conforming_strings", "off")
+        expect(client, "SHOW standard_conforming_strings", "off")
+        expect(client, read, r"a\b")
