@@ -217,7 +217,7 @@ task<bool> prepare_missing(session_state& session, server_connection& server)
         const auto prepared = co_await finish_cancelable(session, server);
         if (client.is_over() || server.is_broken()) co_return true;
         if (prepared) {
-            server.statements[each->name] = placed_statement::replayed(*each);
+            server.statements[each->name] = placed_by_replay(session, server, *each);
             continue;
         }
         if (take_cancel(session)) {
@@ -351,7 +351,7 @@ task<bool> replay_and_describe(session_state& session, server_connection& server
             co_return false;
         }
         server.statements[statement.link_name()] =
-            placed_statement::replayed(statement, prepared.shape);
+            placed_by_replay(session, server, statement, prepared.shape);
     }
     session.work().unpreparable_statements = std::move(failed);
     co_return true;

@@ -150,7 +150,7 @@ void replay_statement(session_state& session, server_connection& server,
          may_need_own_request(statement.facts->first())))
         out.run("BEGIN").run("COMMIT");
     out.send();
-    server.statements[name] = placed_statement::replayed(statement);
+    server.statements[name] = placed_by_replay(session, server, statement);
 }
 
 /// Makes the statement or portal that the message names on `server` match the session's.
@@ -171,6 +171,13 @@ void synchronize_object(session_state& session, server_connection& server,
     }
 }
 
+/// Returns true if the request has run something whose settings the server has yet to report.
+bool may_have_run_code(const session_state& session)
+{
+    const auto& progress = session.work().progress;
+    return session.transaction.is_in_request() && (progress.has_executed || progress.has_planned);
+}
+
 /// Returns true if user code, even unlikely or trusted code, may have changed how `server` reads
 /// `sql` now.
 bool may_misread(const session_state& session, const server_connection& server,
@@ -180,10 +187,9 @@ bool may_misread(const session_state& session, const server_connection& server,
     if (!left.has(residue::unknown_state) &&
         !(left.has(residue::names_by_code) && left.has(residue::hidden_settings)))
         return false;
-    const bool has_executed =
-        session.transaction.is_in_request() && session.work().progress.has_executed;
     return std::ranges::any_of(reported_lexical_names, [&](std::string_view name) {
-        return (has_executed || session.client.changed_parameter(name)) && depends_on(sql, name);
+        return (may_have_run_code(session) || session.client.changed_parameter(name)) &&
+               depends_on(sql, name);
     });
 }
 
@@ -204,8 +210,7 @@ settings_by_name_ptr with_doubtful_settings(const session_state& session,
     if (wanted.facts && depends_on_transaction_state(wanted.facts->first().kind)) return recorded;
     // A server reports a change only at the end of its request. The switch takes a snapshot, so
     // that doubt is too weak for a statement that takes none.
-    const bool may_be_unreported =
-        session.work().progress.has_executed && !takes_no_snapshot(wanted);
+    const bool may_be_unreported = may_have_run_code(session) && !takes_no_snapshot(wanted);
     for (const auto name : reported_lexical_names) {
         const bool may_differ = session.client.changed_parameter(name) || may_be_unreported;
         if (!may_differ || !depends_on(wanted.text, name)) continue;
@@ -262,11 +267,14 @@ void show_lexical_settings(session_state& session, server_connection& server,
     const auto& statement = *parse.statement;
     const auto state = work.progress.transaction_state;
     const bool has_unknown_code = !routing::is_unlikely(server.residue.uncertainty());
-    if (has_unknown_code && state == after_execute::none) return;  // see with_reported_settings()
+    const bool is_first = state == after_execute::none;
+    // See with_reported_settings().
+    if (has_unknown_code && is_first && !work.progress.has_planned) return;
     if (!may_misread(session, server, statement.text)) return;
     statement.content = 0;
     statement.shared_name.clear();
-    if (!has_unknown_code ||
+    // The next statement to run may have to be the first of its transaction.
+    if (!has_unknown_code || is_first ||
         (state == after_execute::may_have_ended && !is_data_statement(statement.facts->first())))
         return;
     internal_messages out{session.worker(), server, consumer::replay};
@@ -413,12 +421,7 @@ settings_switch settings_switch_for(session_state& session, const server_connect
     const auto needed = keeps_literals(record, wanted)
                             ? wanted.text_settings
                             : with_lexical_settings(current, wanted.text, wanted.text_settings);
-    const bool has_unknown_code = !routing::is_unlikely(server.residue.uncertainty());
-    // No other session may adopt a statement whose reading the switch does not ensure.
-    if ((!has_unknown_code || takes_no_snapshot(wanted)) &&
-        may_misread(session, server, wanted.text))
-        wanted.content = 0;
-    if (has_unknown_code) {
+    if (!routing::is_unlikely(server.residue.uncertainty())) {
         const auto assumed = with_doubtful_settings(session, wanted, current);
         return switch_with_saved_values(assumed, needed,
                                         session.transaction.status() != 'I' || assumed != current);
@@ -427,6 +430,17 @@ settings_switch settings_switch_for(session_state& session, const server_connect
                                                          : session_settings::reach::session;
     return {.apply = session_settings::statements_between(current, needed, until),
             .restore = session_settings::statements_between(needed, current, until)};
+}
+
+placed_statement placed_by_replay(const session_state& session, const server_connection& server,
+                                  const prepared_statement& statement, std::uint64_t shape)
+{
+    auto placed = placed_statement::replayed(statement, shape);
+    // No other session may adopt a statement whose reading the switch does not ensure.
+    if ((routing::is_unlikely(server.residue.uncertainty()) || takes_no_snapshot(statement)) &&
+        may_misread(session, server, statement.text))
+        placed.content = 0;
+    return placed;
 }
 
 void add_preparation(internal_messages& out, const prepared_statement& wanted,
@@ -447,7 +461,7 @@ void replay_in_request(session_state& session, server_connection& server,
     out.drop_statement(wanted.name).to(consumer::replay);
     add_preparation(out, wanted, settings_switch_for(session, server, wanted));
     out.send();
-    server.statements[wanted.name] = placed_statement::replayed(wanted);
+    server.statements[wanted.name] = placed_by_replay(session, server, wanted);
     server.note_brought(wanted.name);
 }
 

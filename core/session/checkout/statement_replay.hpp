@@ -33,6 +33,9 @@ bool must_replay_all(session_record& record, server_connection& server,
 /// Uses SET LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
 settings_switch settings_switch_for(session_state& session, const server_connection& server,
                                     const prepared_statement& wanted);
+/// Returns what `server` has after a replay of the statement.
+placed_statement placed_by_replay(const session_state& session, const server_connection& server,
+                                  const prepared_statement& statement, std::uint64_t shape = 0);
 /// Adds the messages that prepare a statement under the client's name for it.
 void add_preparation(internal_messages& out, const prepared_statement& wanted,
                      const settings_switch& switching);

@@ -300,6 +300,7 @@ public:
     bool may_end_failed_state = false;   ///< A statement may end a failed transaction.
     bool has_ended_transaction = false;
     bool has_executed = false;        ///< An Execute has been sent.
+    bool has_planned = false;         ///< So has a Bind, at which the planner may run functions.
     bool has_embedded_query = false;  ///< A Query has come before the Sync of extended messages.
     bool awaits_bind = false;         ///< The Bind is yet to come, and the cache may answer it.
     bool has_commit_mark = false;     ///< resolve_commits has added a transaction ID query.

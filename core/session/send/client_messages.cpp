@@ -132,6 +132,7 @@ void note_bind(session_state& session, server_connection& server, const request_
             return;
     }
     const auto& content = routing::content_of(item.bound_statement()->facts);
+    session.work().progress.has_planned |= routing::needs_catalog(*content);
     if (routing::needs_catalog(*content))
         record_effects(session, server,
                        possible_effects(session, content, session.is_main(server)));

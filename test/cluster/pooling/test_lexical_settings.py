@@ -381,7 +381,9 @@ def test_unknown_code_overrides_a_set_for_a_prepared_statement(cluster):
 def test_no_client_gets_a_statement_that_was_read_under_hidden_settings(cluster):
     def run_case(stage: Stage, sql: str, is_replayed: bool, before: list, prefix: bytes) -> None:
         stage.define("CREATE FUNCTION strings(value text) RETURNS void LANGUAGE plpgsql"
-                     " AS $$BEGIN PERFORM set_config('standard_conforming_strings', value, true); END$$")
+                     " AS $$BEGIN PERFORM set_config('standard_conforming_strings', value, true); END$$;"
+                     " CREATE FUNCTION folded() RETURNS int IMMUTABLE LANGUAGE plpgsql"
+                     " AS $$BEGIN PERFORM strings('off'); RETURN 1; END$$")
         client, other = stage.client(), stage.client()
         run(client, "SELECT strings('on')")
         run(other, named(sql))
@@ -397,7 +399,8 @@ def test_no_client_gets_a_statement_that_was_read_under_hidden_settings(cluster)
         for sql in (r"SELECT 'a\b'", r"SET app.v = 'a\b'")
         for is_replayed in (False, True)
         for when, requests in {"in the same request": ([], unsynced(hide)), "in the next one": ([hide], b""),
-                               "after an Execute": ([hide], unsynced("SELECT 1"))}.items()})
+                               "after an Execute": ([hide], unsynced("SELECT 1")),
+                               "after a Bind": ([], parse("SELECT folded()") + bind())}.items()})
 
 
 def test_statements_do_not_notice_that_lexical_settings_are_read(cluster):
@@ -423,7 +426,7 @@ def test_a_replayed_set_takes_no_snapshot(cluster):
 def test_the_cache_follows_the_default_of_standard_conforming_strings(cluster):
     read = r"SELECT 'a\\b'"
     settings = stages.CACHED_SESSIONS["session pooling with cache"] | {"load_balance_mode": "off"}
-    with Stage(cluster, settings | stages.NO_CATALOG_CHECKS) as stage:
+    with Stage(cluster, settings | ANALYZED | stages.NO_CATALOG_CHECKS) as stage:
         client = stage.client()
         stage.warm_up(client, read)
         stage.callback(cluster.primary.set, "standard_conforming_strings", "on")
