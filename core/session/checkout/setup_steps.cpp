@@ -418,6 +418,7 @@ bool may_reset_in_transaction(session_state& session, const server_connection& s
     if (server.may_have_odd_settings || session.transaction.status() != 'I' || !facts ||
         facts->is_multi() || session.effects.facts_may_be_stale())
         return false;
+    if (session.work().request.items.empty() && keeps_implicit_block(server)) return false;
     const auto& statement = facts->first();
     return (statement.kind == routing::statement_kind::select || routing::writes_rows(statement)) &&
            !may_notice_reset_statements(session.record, statement) &&

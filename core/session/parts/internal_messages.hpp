@@ -71,6 +71,13 @@ private:
     consumer consumer_;
 };
 
+/// Returns true if an Execute without a Sync leaves a transaction block that the next Query does
+/// not end. PostgreSQL 18 runs a pipeline in an implicit block, which only a Sync or COMMIT closes.
+inline bool keeps_implicit_block(const server_connection& server)
+{
+    return server.major_version == 0 || server.major_version >= 18;
+}
+
 /// Sends the client's messages that were rewritten in `worker.replies`, and clears that buffer.
 void send_buffered(worker_context& worker, server_connection& server);
 

@@ -46,6 +46,17 @@ void prepare_embedded_query(session_state& session, server_connection& server)
         if (lacks_statement(session.record, server, *each, each->name))
             replay_in_request(session, server, *each);
     }
+    // Our own Executes must not keep the Query from committing. A named portal would not survive.
+    using enum request_progress::after_execute;
+    const auto state = work.progress.transaction_state;
+    const bool is_first =
+        state == has_ended || (state == none && session.transaction.status() == 'I');
+    if (is_first && keeps_implicit_block(server) && session.is_main(server) &&
+        !work.portals.has_named())
+        internal_messages{session.worker(), server, consumer::replay}
+            .run("BEGIN")
+            .run("COMMIT")
+            .send();
 }
 
 /// Sends the part that has arrived of a Query inside an extended request, which ends that request.

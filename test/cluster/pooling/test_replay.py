@@ -295,3 +295,20 @@ def test_the_calls_before_a_failed_set_config_define_their_names(cluster):
             expect(client, "SELECT set_config('role', 'seller', true), set_config('app.before', 'v', true),"
                            " set_config('role', 'missing', true), set_config('app.after', 'v', true)", "22023")
             expect(client, "SELECT current_setting('app.before', true), current_setting('app.after', true)", ",None")
+
+
+def test_a_query_commits_after_internal_executes(cluster):
+    """PostgreSQL 18 does not commit a Query that follows an Execute without a Sync."""
+    def run_case(stage: Stage, before: bytes) -> None:
+        stage.define("CREATE TABLE kept (i serial); CREATE FUNCTION same(i int) RETURNS int IMMUTABLE"
+                     " LANGUAGE sql AS 'SELECT i'")
+        first, second = stage.client(), stage.client()
+        for count in (2, 4, 6):
+            run(first, "INSERT INTO kept SELECT nextval('kept_i_seq') + same(0)")
+            answer = second.ask(before + wire.query("INSERT INTO kept DEFAULT VALUES"))
+            assert (answer.error, answer.status) == (None, "I"), answer
+            assert stage.oracle("SELECT count(*) FROM kept") == str(count)
+
+    play(cluster, run_case, {"one connection": ONE_CONNECTION},
+         {"alone": (b"",), "after a Parse": (wire.parse("SELECT 1"),),
+          "after a Flush": (wire.parse("SELECT 1") + wire.FLUSH,)})
