@@ -178,8 +178,14 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
         append_element(arrays[is_write ? entry_kind::relation : key.kind], key);
     }
     const auto& link = *connection.link();
-    if (link.settings && std::ranges::count(*link.settings, "session_authorization",
-                                            &session_settings::setting::name) > 0)
+    const auto has_setting = [&link](std::string_view name) {
+        return link.settings &&
+               std::ranges::contains(*link.settings, name, &session_settings::setting::name);
+    };
+    // PostgreSQL 18 reports the search_path that our COMMIT restores, and a session's encoding may
+    // be unable to represent it.
+    if (has_setting("session_authorization") ||
+        (link.major_version >= 18 && has_setting("client_encoding") && has_setting("search_path")))
         reset_user(connection);
     const bool has_path = arrays.erase(entry_kind::search_path) > 0;
     // A search path needs a new transaction: it comes from the server's caches, which an open

@@ -433,3 +433,12 @@ def test_the_cache_follows_the_default_of_standard_conforming_strings(cluster):
         cluster.primary.set("standard_conforming_strings", "off")
         expect(client, "SHOW standard_conforming_strings", "off")
         expect(client, read, r"a\b")
+
+
+def test_a_lookup_restores_no_search_path_that_the_encoding_cannot_represent(cluster):
+    with Stage(cluster, ONE_CONNECTION | {"load_balance_mode": "off"}) as stage:
+        stage.define("CREATE TABLE one (i int); CREATE TABLE two (i int)")
+        client, mark = stage.client(), cluster.primary.log.mark()
+        run(client, 'SET search_path = "表", public', LATIN1, "INSERT INTO one VALUES (1)", "TABLE two")
+        run(stage.client(), "INSERT INTO two VALUES (1)")
+        assert "has no equivalent" not in cluster.primary.log.since(mark)
