@@ -239,7 +239,8 @@ void follow_transaction(session_state& session, const server_connection& server,
     using enum after_execute;
     auto& state = session.work().progress.transaction_state;
     if (item.type == 'B') {
-        if (state == has_ended) state = may_have_ended;  // its portal belongs to the next one
+        // Its portal belongs to the next transaction.
+        if (state == has_ended) state = has_ended_before_bind;
         return;
     }
     const auto* const facts = item.facts() ? &item.facts()->first() : nullptr;
@@ -274,8 +275,10 @@ void show_lexical_settings(session_state& session, server_connection& server,
     statement.content = 0;
     statement.shared_name.clear();
     // The next statement to run may have to be the first of its transaction.
+    const bool may_begin =
+        state == after_execute::may_have_ended || state == after_execute::has_ended_before_bind;
     if (!has_unknown_code || is_first ||
-        (state == after_execute::may_have_ended && !is_data_statement(statement.facts->first())))
+        (may_begin && !is_data_statement(statement.facts->first())))
         return;
     internal_messages out{session.worker(), server, consumer::replay};
     for (const auto name : reported_lexical_names) {

@@ -46,13 +46,18 @@ void prepare_embedded_query(session_state& session, server_connection& server)
         if (lacks_statement(session.record, server, *each, each->name))
             replay_in_request(session, server, *each);
     }
-    // Our own Executes must not keep the Query from committing. A named portal would not survive.
+    // Our own Executes must not keep the Query from committing. The COMMIT closes all portals, so
+    // one is spared if the Query may fetch from it, or the server's version is unknown.
     using enum request_progress::after_execute;
     const auto state = work.progress.transaction_state;
-    const bool is_first =
-        state == has_ended || (state == none && session.transaction.status() == 'I');
-    if (is_first && keeps_implicit_block(server) && session.is_main(server) &&
-        !work.portals.has_named())
+    const bool is_first = state == has_ended || state == has_ended_before_bind ||
+                          (state == none && session.transaction.status() == 'I');
+    const bool keeps_portals =
+        (work.portals.has_named() || state == has_ended_before_bind) &&
+        (server.major_version == 0 ||
+         std::ranges::contains(work.request.facts->statements, routing::statement_kind::cursor,
+                               &routing::statement_facts::kind));
+    if (is_first && keeps_implicit_block(server) && session.is_main(server) && !keeps_portals)
         internal_messages{session.worker(), server, consumer::replay}
             .run("BEGIN")
             .run("COMMIT")

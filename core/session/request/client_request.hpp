@@ -288,7 +288,13 @@ public:
 
     /// What the last Execute has done to its transaction. Only one that `continues` is unaffected
     /// by an internal statement: the first of a transaction is special, as for VACUUM.
-    enum class after_execute : std::uint8_t { none, continues, has_ended, may_have_ended };
+    enum class after_execute : std::uint8_t {
+        none,
+        continues,
+        has_ended,
+        has_ended_before_bind,
+        may_have_ended
+    };
     after_execute transaction_state = after_execute::none;
 
     // These independent fields record what the statements of the request have done.

@@ -311,4 +311,8 @@ def test_a_query_commits_after_internal_executes(cluster):
 
     play(cluster, run_case, {"one connection": ONE_CONNECTION},
          {"alone": (b"",), "after a Parse": (wire.parse("SELECT 1"),),
-          "after a Flush": (wire.parse("SELECT 1") + wire.FLUSH,)})
+          "after a Flush": (wire.parse("SELECT 1") + wire.FLUSH,),
+          "after a named Bind": (wire.parse("SELECT 1") + wire.bind(portal="p"),),
+          "after COMMIT and a Bind": (b"".join(wire.parse(each) + wire.bind() + wire.execute()
+                                               for each in ("BEGIN", "COMMIT"))
+                                      + wire.parse("SELECT 1") + wire.bind(),)})
