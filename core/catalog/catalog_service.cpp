@@ -160,23 +160,35 @@ bool catalog_service::renew(const asker& who)
                            .space = space_of(who),
                            .text = nullptr,
                            .asked_at = who.catalog.last_check() + clock::duration{1}};
-    start([this, &catalog = who.catalog, request = std::move(request)](internal_connection& timer) {
-        return check_soon(timer, catalog, request);
+    const bool is_shared = config::pool_mode_of(*home_.settings, who.pool->user,
+                                                who.pool->database) != config::pool_mode::session;
+    start([this, &catalog = who.catalog, request = std::move(request),
+           is_shared](internal_connection& timer) {
+        return check_soon(timer, catalog, request, is_shared);
     });
     return true;
 }
 
-/// Waits briefly for the request that found the check due, so that both use one connection.
+/// Waits for the request that found the check due, so that both use one connection. A shared pool
+/// that needs only one is given longer, because the request may have to log in first.
 task<> catalog_service::check_soon(internal_connection& timer, database_catalog& catalog,
-                                   lookup_request request)
+                                   lookup_request request, bool is_shared)
 {
-    for (const int length : {2, 4, 8, 16, 32}) {
-        (void)co_await timer.pause(std::chrono::milliseconds{length});
+    using std::chrono::milliseconds;
+    constexpr milliseconds longest_pause{32};
+    constexpr milliseconds usual_limit{62};
+    constexpr milliseconds longest_limit{900};  // after a second, the check is claimed again
+    milliseconds waited{};
+    for (milliseconds pause{2};; pause = std::min(2 * pause, longest_pause)) {
+        (void)co_await timer.pause(pause);
+        waited += pause;
         const auto& pool = *request.pool;
         const int primary = home_.view->primary;
         home_.idle.release_until_parked(pool, primary);
-        if (home_.links.has_parked(pool, primary) ||
-            (home_.idle.has(pool) && !home_.links.has_link(pool, primary)))
+        const auto count = home_.links.link_count(pool, primary);
+        const bool is_patient = is_shared && count == 1 && !link_pool::has_waiters(pool);
+        if (home_.links.has_parked(pool, primary) || (home_.idle.has(pool) && count == 0) ||
+            waited >= (is_patient ? longest_limit : usual_limit))
             break;
     }
     (void)submit(catalog, std::move(request));

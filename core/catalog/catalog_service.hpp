@@ -83,7 +83,7 @@ private:
     runtime::task<> run(std::uint64_t id, job_function work);
     runtime::task<> read_catalog(internal_connection& connection, std::string database);
     runtime::task<> check_soon(internal_connection& timer, database_catalog& catalog,
-                               lookup_request request);
+                               lookup_request request, bool is_shared);
 
     link_home& home_;
     catalog_generations& generations_;

@@ -119,11 +119,11 @@ bool link_pool::has_parked(const pool& of, int node) const
     return found != of.parked.end() && !found->second.empty();
 }
 
-bool link_pool::has_link(const pool& of, int node) const
+std::size_t link_pool::link_count(const pool& of, int node) const
 {
     const std::lock_guard guard{mutex_};
     const auto found = of.link_counts.find(node);
-    return found != of.link_counts.end() && found->second > 0;
+    return found == of.link_counts.end() ? 0 : found->second;
 }
 
 /// The caller holds the mutex, and destroys `dropped` without it.

@@ -222,8 +222,9 @@ public:
     bool has_parked(const pool& of, int node) const;
     /// Returns true if the extra turns have opened more connections to `node` than may stay.
     bool is_over_limit(const pool& of, int node);
-    /// Returns true if the pool has a connection to `node`, whether idle or in use.
-    bool has_link(const pool& of, int node) const;
+    /// Counts the pool's connections to `node`, whether idle or in use.
+    std::size_t link_count(const pool& of, int node) const;
+    bool has_link(const pool& of, int node) const { return link_count(of, node) > 0; }
     /// Returns a new, unconnected link, which counts from now on. Needs a slot. Closes parked links
     /// to stay within the limits. Returns null if that fails and the extra connections are in use.
     std::unique_ptr<server_connection> make(const std::shared_ptr<pool>& home, int node);

@@ -484,10 +484,10 @@ def test_the_periodic_check_does_not_read_unused_objects(cluster):
 
 
 def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(cluster):
-    def run_case(stage):
+    def run_case(stage, read):
         def read_slowly():
             time.sleep(0.25)
-            meter.run(client, ON_PRIMARY + READ)
+            meter.run(client, ON_PRIMARY + read)
 
         stage.define(COUNTER_TABLE)
         meter = Meter(stage)
@@ -500,7 +500,8 @@ def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(clust
                 read_slowly()
         assert cost.statements and cost.connections <= 1, cost
 
-    play(cluster, run_case, TRANSACTIONS, catalog_check_interval="200ms")
+    play(cluster, run_case, TRANSACTIONS, {"a quick read": (READ,), "a slow read": (READ + ", pg_sleep(0.1)",)},
+         catalog_check_interval="200ms")
 
 
 def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
