@@ -112,7 +112,7 @@ awaitable<> console::show(std::string_view what, bool is_admin, protocol::messag
     }
     std::optional<core::census> snapshot;
     if (command->needs_session_list) {
-        snapshot = co_await proxy_.cluster()->list_sessions();
+        snapshot = co_await proxy_.databases()->list_sessions();
         if (!snapshot) {
             refuse(out, "could not collect the session list");
             co_return;
@@ -134,8 +134,6 @@ awaitable<std::string> console::execute(const core::console_request& query, std:
     if (keyword == "kill" && database.empty()) co_return "a database is required";
     if (!database.empty() && database == proxy_.settings()->console_database)
         co_return fmt::format("cannot {} admin db: {}", keyword, database);
-    // A command on an alias applies to the real database, including its other aliases.
-    if (!database.empty()) database = config::server_database_of(*proxy_.settings(), database);
     if (!database.empty() && !is_known_database(database))
         co_return fmt::format("no such database: {}", database);
     const auto context = fmt::format("console client {}", query.client);
@@ -151,10 +149,10 @@ awaitable<std::string> console::execute(const core::console_request& query, std:
         for (const auto& each : result.reasons)
             out.notice_response({.severity = "WARNING", .sqlstate = "55P02", .message = each});
     }
-    if (keyword == "reconnect") proxy_.cluster()->reconnect(database);
+    if (keyword == "reconnect") proxy_.databases()->reconnect(database);
     if (keyword == "kill") {
-        proxy_.cluster()->pause(database);
-        proxy_.cluster()->end_sessions(database);
+        proxy_.databases()->pause(database);
+        proxy_.databases()->end_sessions(database);
     }
     co_return std::string{};
 }
@@ -162,12 +160,11 @@ awaitable<std::string> console::execute(const core::console_request& query, std:
 /// As in PgBouncer, an incomplete PAUSE is undone if its client disconnects or cancels it.
 awaitable<std::string> console::pause(const core::console_request& query, std::string database)
 {
-    if (proxy_.cluster()->paused() && proxy_.cluster()->paused()->contains(database))
-        co_return "already suspended/paused";
-    proxy_.cluster()->pause(database);
-    if (co_await proxy_.cluster()->wait_until_unused(database, query.is_wanted))
+    if (proxy_.databases()->is_paused(database)) co_return "already suspended/paused";
+    proxy_.databases()->pause(database);
+    if (co_await proxy_.databases()->wait_until_unused(database, query.is_wanted))
         co_return std::string{};
-    proxy_.cluster()->resume(database);
+    proxy_.databases()->resume(database);
     co_return "PAUSE was canceled before it completed";
 }
 
@@ -175,18 +172,20 @@ awaitable<std::string> console::pause(const core::console_request& query, std::s
 /// databases.
 bool console::is_known_database(const std::string& database) const
 {
-    return std::ranges::count(proxy_.cluster()->figures().databases(), database,
+    const auto& settings = *proxy_.settings();
+    if (config::definition_of(settings, database)) return true;
+    return std::ranges::count(proxy_.cluster()->figures().databases(),
+                              config::server_database_of(settings, database),
                               &core::database_counts::name) > 0;
 }
 
 std::string console::resume(const std::string& database)
 {
-    const auto& paused = proxy_.cluster()->paused();
-    if (!paused || !paused->contains(database)) {
+    if (!proxy_.databases()->is_paused(database)) {
         return database.empty() ? "pooler is not paused/suspended"
                                 : fmt::format("database {} is not paused", database);
     }
-    proxy_.cluster()->resume(database);
+    proxy_.databases()->resume(database);
     return {};
 }
 

@@ -44,7 +44,7 @@ enum class rights : std::uint8_t {
 };
 
 /// The vector of settings that an indexed parameter (name0, name1 ...) belongs to.
-enum class slots : std::uint8_t { none, backends, watchdog_nodes, heartbeats };
+enum class slots : std::uint8_t { none, backends, watchdog_nodes, heartbeats, databases, users };
 
 /// A value without its type's details: chrono counts and enumerators are integers, lists their
 /// text.

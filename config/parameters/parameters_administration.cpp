@@ -55,6 +55,17 @@ constexpr parameter administration_rows[] = {
         "pgbouncer. If empty, the console is disabled.")
         .at_reload()
         .ours(),
+    row<&settings::console_extended_columns>(
+        "console_extended_columns", "off",
+        "Gives the admin console's tables the columns of PgBouncer 1.25 instead of those of 1.18.")
+        .at_reload()
+        .ours(),
+    row<&settings::console_socket_login>(
+        "console_socket_login", "off",
+        "Lets the user pgbouncer into the admin console without a password, through a Unix socket "
+        "and from the operating system user that runs pgtorii.")
+        .at_reload()
+        .ours(),
     row<&settings::admin_users>("admin_users", "",
                                 "Comma-separated users that may run all commands in the admin "
                                 "console and see the statements of other users. They can connect "

@@ -133,6 +133,11 @@ constexpr parameter connections_rows[] = {
                                             "connections begin with a PROXY protocol header.")
         .at_reload()
         .ours(),
+    row<&settings::so_reuseport>(
+        "so_reuseport", "off",
+        "Lets several instances listen on the same TCP port, so that they can be restarted one at "
+        "a time. It cannot be used where pgtorii promotes servers.")
+        .ours(),
 };
 
 constexpr parameter clustering_mode_rows[] = {

@@ -211,10 +211,70 @@ constexpr parameter pools_rows[] = {
         "lifetime is shortened by up to 10%, so that they do not all close at once. 0 disables it.")
         .at_reload()
         .ours(),
+    row<&settings::query_timeout>(
+        "query_timeout", "0",
+        "Cancels a request that has run on a server for this long, and disconnects its client. It "
+        "is checked once a second. 0 disables it.")
+        .at_reload()
+        .ours(),
+    row<&settings::transaction_timeout>(
+        "transaction_timeout", "0",
+        "Disconnects a client whose transaction block has been open for this long. It is checked "
+        "once a second. 0 disables it.")
+        .at_reload()
+        .ours(),
+};
+
+constexpr parameter definitions_rows[] = {
+    slot<&settings::database_definitions, &database_slot::definition>(
+        "database_definition", "",
+        "A database name that has its own servers and pools, as key=value pairs such as name=shop "
+        "host=db1 pool_size=10. Its clients never reach a backend.")
+        .command()
+        .ours(),
+    slot<&settings::user_definitions, &user_slot::definition>(
+        "user_definition", "",
+        "Pool sizes and timeouts of a user for the names in database_definition, as key=value "
+        "pairs such as name=alice pool_size=5.")
+        .command()
+        .ours(),
+    row<&settings::default_pool_size>(
+        "default_pool_size", "20",
+        "Maximum number of server connections for each defined name and user; 0 means no limit.")
+        .at_reload()
+        .ours(),
+    row<&settings::reserve_pool_size>(
+        "reserve_pool_size", "0",
+        "Number of further server connections that such a pool opens for clients that have waited "
+        "for reserve_pool_timeout.")
+        .at_reload()
+        .ours(),
+    row<&settings::reserve_pool_timeout>(
+        "reserve_pool_timeout", "5s",
+        "Time for which a client waits before reserve_pool_size applies; 0 disables the reserve.")
+        .at_reload()
+        .ours(),
+    row<&settings::max_db_connections>(
+        "max_db_connections", "0",
+        "Maximum number of server connections for each defined name; 0 means no limit.")
+        .at_reload()
+        .ours(),
+    row<&settings::max_user_connections>(
+        "max_user_connections", "0",
+        "Maximum number of server connections of each user for all defined names together; 0 means "
+        "no limit.")
+        .at_reload()
+        .ours(),
+    row<&settings::ignore_startup_parameters>(
+        "ignore_startup_parameters", "",
+        "Startup parameters that are removed from the logins to defined names.")
+        .at_reload()
+        .ours(),
 };
 
 constexpr section pools_sections[] = {
     {"pools", pools_rows},
+    {"database names with their own servers", definitions_rows},
 };
 
 }  // namespace

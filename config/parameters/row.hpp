@@ -1,5 +1,6 @@
 #pragma once
 
+#include "config/parameters/definitions.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/words.hpp"
 
@@ -54,6 +55,12 @@ std::optional<problem> store(backend_flags& member, const std::string& text);
 std::optional<problem> store(string_list& member, const parameter& row, const std::string& text);
 std::optional<problem> store(patterns_ptr& member, const parameter& row, const std::string& text);
 std::optional<problem> store(redirects_ptr& member, const std::string& text);
+std::optional<problem> store(database_definition_ptr& member, const std::string& text);
+std::optional<problem> store(user_definition_ptr& member, const std::string& text);
+
+template <class T>
+inline constexpr bool is_definition =
+    std::is_same_v<T, database_definition_ptr> || std::is_same_v<T, user_definition_ptr>;
 
 template <class T>
 value load(const T& member)
@@ -69,6 +76,8 @@ value load(const T& member)
         return member.text;
     else if constexpr (std::is_same_v<T, backend_flags>)
         return text_of(member);
+    else if constexpr (is_definition<T>)
+        return member ? member->text : std::string();
     else
         return member ? member->text() : std::string();
 }
@@ -83,7 +92,8 @@ std::optional<problem> store_any(T& member, const parameter& row, const value& g
         member = T{std::get<std::int64_t>(given)};
     else if constexpr (std::is_enum_v<T> || std::is_integral_v<T>)
         member = static_cast<T>(std::get<std::int64_t>(given));
-    else if constexpr (std::is_same_v<T, backend_flags> || std::is_same_v<T, redirects_ptr>)
+    else if constexpr (std::is_same_v<T, backend_flags> || std::is_same_v<T, redirects_ptr> ||
+                       is_definition<T>)
         return store(member, std::get<std::string>(given));
     else
         return store(member, row, std::get<std::string>(given));
@@ -196,6 +206,10 @@ constexpr row_builder slot(std::string_view name, std::string_view default_text,
         built.slots = slots::backends;
     else if constexpr (std::is_same_v<slot_type, watchdog_node>)
         built.slots = slots::watchdog_nodes;
+    else if constexpr (std::is_same_v<slot_type, database_slot>)
+        built.slots = slots::databases;
+    else if constexpr (std::is_same_v<slot_type, user_slot>)
+        built.slots = slots::users;
     else
         built.slots = slots::heartbeats;
     built.get = [](const settings& values, std::size_t index) {

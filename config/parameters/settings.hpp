@@ -23,6 +23,8 @@ inline constexpr const char* socket_directory = "/var/run/postgresql";
 inline constexpr std::size_t backend_index_max = 127;
 inline constexpr std::size_t watchdog_index_max = 127;
 inline constexpr std::size_t heartbeat_index_max = 255;
+/// The highest index of database_definition and user_definition.
+inline constexpr std::size_t definition_index_max = 19'999;
 
 /// Message levels in their usual order. LOG has a rank of its own: see is_logged.
 enum class message_level : std::uint8_t {
@@ -171,6 +173,19 @@ struct heartbeat {
     int heartbeat_port = 0;
 };
 
+struct database_definition;
+struct user_definition;
+using database_definition_ptr = std::shared_ptr<const database_definition>;
+using user_definition_ptr = std::shared_ptr<const user_definition>;
+
+/// The values of database_definitionN and user_definitionN. Null for an index that is not used.
+struct database_slot {
+    database_definition_ptr definition;
+};
+struct user_slot {
+    user_definition_ptr definition;
+};
+
 /// All parameters, each under its own name; a default-constructed one holds the defaults of the
 /// parameter table (config/parameters/parameter.hpp, which also has the meanings). Times are in the
 /// parameter's native unit, and sizes in bytes unless the comment says otherwise. Copies share the
@@ -182,6 +197,10 @@ struct settings {
     std::string config_directory;
     /// Not a parameter: the users, such as sr_check_user, whose passwords came from pool_passwd.
     std::vector<std::string> users_from_pool_passwd;
+    /// Not a parameter: set in the settings that settings_of() derives for a defined name.
+    database_definition_ptr definition;
+    /// Not a parameter: the configuration file is a pgbouncer.ini.
+    bool is_from_pgbouncer_ini = false;
 
     // connections
     string_list listen_addresses;
@@ -522,6 +541,21 @@ struct settings {
     std::chrono::seconds server_password_lifetime{};
     std::chrono::seconds secret_check_period{};  ///< Zero: files are read only at a reload.
     std::string secret_refresh_command;
+    bool so_reuseport{};
+    bool console_extended_columns{};
+    bool console_socket_login{};
+    std::chrono::seconds query_timeout{};
+    std::chrono::seconds transaction_timeout{};
+
+    // pgtorii: database names that have their own servers. In the counts, zero means no limit.
+    std::vector<database_slot> database_definitions;
+    std::vector<user_slot> user_definitions;
+    int default_pool_size{};
+    int reserve_pool_size{};
+    std::chrono::milliseconds reserve_pool_timeout{};  ///< Zero: the reserve is not used.
+    int max_db_connections{};
+    int max_user_connections{};
+    string_list ignore_startup_parameters;
 };
 
 /// The pool mode of this user's sessions in this database.

@@ -15,6 +15,21 @@ std::string joined(std::span<const word> words)
     return list;
 }
 
+/// An empty text leaves the index unused.
+template <class Definition, class Parse>
+std::optional<problem> store_definition(std::shared_ptr<const Definition>& member,
+                                        const std::string& text, Parse parse)
+{
+    if (trimmed(text).empty()) {
+        member = nullptr;
+        return std::nullopt;
+    }
+    auto parsed = parse(text);
+    if (!parsed) return parsed.error();
+    member = std::make_shared<const Definition>(std::move(*parsed));
+    return std::nullopt;
+}
+
 }  // namespace
 
 std::string text_of(const backend_flags& flags)
@@ -90,6 +105,16 @@ std::optional<problem> store(redirects_ptr& member, const std::string& text)
     if (!parsed) return parsed.error();
     member = std::make_shared<const redirect_list>(std::move(*parsed));
     return std::nullopt;
+}
+
+std::optional<problem> store(database_definition_ptr& member, const std::string& text)
+{
+    return store_definition(member, text, parse_database_definition);
+}
+
+std::optional<problem> store(user_definition_ptr& member, const std::string& text)
+{
+    return store_definition(member, text, parse_user_definition);
 }
 
 }  // namespace pgtorii::config

@@ -76,6 +76,8 @@ std::size_t index_max(const parameter& row)
     case slots::backends: return backend_index_max;
     case slots::watchdog_nodes: return watchdog_index_max;
     case slots::heartbeats: return heartbeat_index_max;
+    case slots::databases:
+    case slots::users: return definition_index_max;
     }
     return 0;
 }
@@ -94,6 +96,8 @@ std::size_t slot_count(const settings& values, const parameter& row)
     case slots::backends: return values.backends.size();
     case slots::watchdog_nodes: return values.watchdog_nodes.size();
     case slots::heartbeats: return values.heartbeats.size();
+    case slots::databases: return values.database_definitions.size();
+    case slots::users: return values.user_definitions.size();
     }
     return 0;
 }
@@ -106,6 +110,8 @@ bool is_configured(const settings& values, const parameter& row, std::size_t ind
     case slots::backends: return values.backends[index].configured;
     case slots::watchdog_nodes: return values.watchdog_nodes[index].configured;
     case slots::heartbeats: return values.heartbeats[index].configured;
+    case slots::databases: return values.database_definitions[index].definition != nullptr;
+    case slots::users: return values.user_definitions[index].definition != nullptr;
     }
     return false;
 }

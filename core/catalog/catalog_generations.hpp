@@ -30,6 +30,18 @@ public:
         for (const auto& [database, catalog] : catalogs_) catalog->doubt();
     }
 
+    /// Other servers or databases have taken the place of the ones that were read.
+    void replace_all()
+    {
+        const std::lock_guard guard{mutex_};
+        snapshot_ = {};
+        load_times_.clear();
+        for (const auto& [database, catalog] : catalogs_) {
+            catalog->changed(routing::ddl_scope::database, routing::all_names);
+            catalog->doubt();
+        }
+    }
+
     /// Roles may have changed, which all databases share.
     void reread_roles()
     {

@@ -110,7 +110,9 @@ const routing::catalog_namespace_ptr& catalog_service::space_of(const asker& who
     }
     auto statements = settings.namespace_statements();
     space_key_ = who.pool->key;
-    fmt::format_to(std::back_inserter(space_key_), "{:016x}", who.pool->defaults_id.load());
+    fmt::format_to(std::back_inserter(space_key_), "{:016x}{:08x}{}", who.pool->defaults_id.load(),
+                   who.pool->edition, who.pool->name);
+    space_key_.push_back('\0');
     for (const auto& each : statements) space_key_.append(each).push_back('\0');
     auto& space = spaces_[space_key_];
     if (!space) {
@@ -160,8 +162,8 @@ bool catalog_service::renew(const asker& who)
                            .space = space_of(who),
                            .text = nullptr,
                            .asked_at = who.catalog.last_check() + clock::duration{1}};
-    const bool is_shared = config::pool_mode_of(*home_.settings, who.pool->user,
-                                                who.pool->database) != config::pool_mode::session;
+    const bool is_shared = config::pool_mode_of(*home_.settings, who.pool->user, who.pool->name) !=
+                           config::pool_mode::session;
     start([this, &catalog = who.catalog, request = std::move(request),
            is_shared](internal_connection& timer) {
         return check_soon(timer, catalog, request, is_shared);
@@ -209,7 +211,7 @@ bool catalog_service::ask(const asker& who, const routing::query_facts_ptr& text
 
 bool catalog_service::submit(database_catalog& catalog, lookup_request request)
 {
-    auto database = request.pool->database;
+    auto database = request.pool->name;
     const auto notify = [this, &loop = home_.loop, id = last_job_ + 1] {
         loop.post([this, id] {
             if (const auto found = jobs_.find(id); found != jobs_.end())

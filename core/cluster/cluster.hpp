@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/cluster/cluster_operations.hpp"
-#include "core/cluster/full_pool_log.hpp"
+#include "core/cluster/cluster_pools.hpp"
 #include "core/cluster/stopping_primary.hpp"
 #include "core/cluster/switchover_sessions.hpp"
 #include "core/runtime/control/task_group.hpp"
@@ -14,10 +14,8 @@
 
 #include <boost/asio/io_context.hpp>
 
-#include <atomic>
 #include <functional>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -38,9 +36,9 @@ struct cluster_status {
 };
 
 /// Owns the components for a primary and its standbys: the view (a snapshot of the servers'
-/// states), monitoring, failover and recovery, the connection pool and the query cache. Control
-/// thread only, unless a function is marked otherwise. Each worker has a cluster_context, to which
-/// this class posts every change.
+/// states), monitoring, failover and recovery, the connection pools and the query cache. This is
+/// the managed cluster; see also defined_cluster. Control thread only, unless a function is marked
+/// otherwise. Each worker has a cluster_context, to which this class posts every change.
 class cluster final : public cluster_operations {
 public:
     /// The parts of the process that a cluster uses. They outlive it.
@@ -58,9 +56,9 @@ public:
             login_rules_ptr login, const runtime::tls_contexts& tls, bool discards_status);
     ~cluster() override;
 
-    /// Creates a worker thread's cluster_context, before start(). The caller keeps it until all
-    /// workers have stopped.
-    std::unique_ptr<cluster_context> make_context(worker_context& home);
+    cluster_pools& pools() { return pools_; }
+    /// Creates the next worker's cluster_context, before start().
+    cluster_context& add_context(worker_context& home);
     void start();
     bool is_failing_over() const { return failover_->has_unfinished_work(); }
     /// The first step of stopping: ends recovery and failover, which need the watchdog.
@@ -81,13 +79,9 @@ public:
     /// Passes new TLS contexts to the background connections. The caller passes them to the
     /// workers.
     void use_tls(const runtime::tls_contexts& tls);
-    /// Closes all present server connections as soon as they are idle. Any thread.
-    void renew_connections();
-    /// Closes ended and expired idle connections, and opens those that min_pool_size requires. Logs
-    /// a full pool. Call it every sweep_period.
+    /// Call it every cluster_pools::sweep_period.
     void sweep(clock::time_point now);
-    static constexpr std::chrono::seconds sweep_period{1};
-    void resume_all();
+    void set_paused(paused_databases names);
 
     // Returns this process's observations of the servers, for the watchdog.
     ha::cluster_evidence evidence() const { return monitor_->state().evidence(); }
@@ -111,14 +105,17 @@ public:
     runtime::awaitable<std::optional<query_report>> report_queries() override;
     void reset_queries() override;
     runtime::awaitable<ha::outcome> barrier() override;
-    std::vector<pool_load> pool_loads() const override { return pool_.loads(clock::now(), true); }
+    std::vector<pool_load> pool_loads() const override
+    {
+        return pools_.links().loads(clock::now(), true);
+    }
     const session_stats& figures() const override { return process_.services.figures; }
     std::vector<node_counts> counters() const override { return status_.counters.snapshot(); }
     internal_counts internal_queries(query_purpose why) const override
     {
         return status_.counters.internal(why);
     }
-    link_counts count_links() const override { return pool_.count_links(); }
+    link_counts count_links() const override { return pools_.links().count_links(); }
     query_cache* cache() const override { return cache_.get(); }
     std::vector<pin_board::pin> pins() const override { return status_.pins.all(); }
     std::vector<ha::check_statistics> check_statistics() const override
@@ -134,13 +131,7 @@ public:
     ha::outcome serve_alone() override;
     runtime::awaitable<ha::outcome> adopt_slot(int node) override;
     runtime::awaitable<ha::outcome> recover(int node) override;
-    void pause(const std::string& database) override;
-    void resume(const std::string& database) override;
-    const paused_databases& paused() const override { return paused_; }
-    runtime::awaitable<bool> wait_until_unused(std::string database,
-                                               std::function<bool()> is_wanted) override;
-    void reconnect(const std::string& database) override;
-    void end_sessions(const std::string& database) override;
+    const paused_databases& paused() const override { return pools_.paused(); }
     void signal_session(std::uint32_t pid, session_signal what) override;
 
 private:
@@ -149,13 +140,7 @@ private:
     void clear_statistics(int node);
     bool has_connections(int node);
     void log_outage(clock::time_point now);
-    void open_spare_connections();
-    void recall_idle();  // makes the workers return their idle connections to the shared pool
-    std::size_t recall_slots(slot_recall wanted, const std::function<void()>& done);
-    void leave_database(const std::string& database);  // closes the connections to that database
 
-    runtime::awaitable<std::optional<census>> collect_from_workers(census_scope scope);
-    runtime::awaitable<> log_full_pool(pool_load full);
     runtime::awaitable<> watch_stopping_primary();
     runtime::awaitable<ha::outcome> drain(int node);
     ha::outcome refuses_removal(const std::vector<int>& nodes) const;
@@ -173,39 +158,19 @@ private:
     runtime::awaitable<> drain_listeners();
     runtime::awaitable<> wait_for_listeners();
     bool publish_to_listeners(const ha::cluster_view_ptr& view);
-    void publish_paused(std::set<std::string> names);
-    bool is_paused(const std::string& database) const
-    {
-        return paused_ && (paused_->contains(std::string{}) || paused_->contains(database));
-    }
-
-    template <class Function>
-    void on_each_context(Function function)
-    {
-        for (auto* const each : contexts_) each->loop.post([each, function] { function(*each); });
-    }
 
     process_parts process_;
     cluster_status& status_;
     settings_ptr settings_;
     login_rules_ptr login_;
-    link_pool pool_;
-    catalog_generations generations_;
-    ha::causal_board causal_;              // the replay progress of the standbys
-    routing::written_table_clock tables_;  // when each table was last written
-    user_directory users_;
+    cluster_pools pools_;
     role_monitor roles_;
-    std::atomic<std::uint32_t> iteration_count_{0};  // of the servers' SCRAM secrets
-    std::unique_ptr<query_cache> cache_;             // null if memory_cache_enabled is off
+    std::unique_ptr<query_cache> cache_;  // null if memory_cache_enabled is off
     ha::cluster_view_ptr view_;
     std::string logged_outage_;
     std::uint64_t view_count_ = 0;  // numbers the views that the watchdog has restricted
-    paused_databases paused_;
-    full_pool_log full_pools_;
     stopping_primary stopping_;
     bool is_watching_stop_ = false;
-    std::vector<cluster_context*> contexts_;     // by worker
-    notification_hub* notifications_ = nullptr;  // owned by the first context
     /// The progress of moving the LISTEN connections to the new primary in a switchover.
     enum class listener_move : std::uint8_t { none, due, running };
     listener_move listener_move_ = listener_move::none;
@@ -216,7 +181,6 @@ private:
     std::unique_ptr<ha::recovery> recovery_;
     std::unique_ptr<ha::causal_watch> causal_watch_;
     std::vector<int> checked_limits_;  // by node: the server's connection limit, as last checked
-    std::size_t next_opener_ = 0;      // the worker that opens the next spare connection
 };
 
 }  // namespace pgtorii::core

@@ -59,9 +59,9 @@ awaitable<ha::outcome> cluster::drain(int node)
     const auto until = clock::now() + settings_->recovery_timeout;
     runtime::timer pause{process_.control.get_executor()};
     for (;;) {
-        pool_.drop_node(node);  // closes the connections released since the last pass
-        if (pool_.link_count(node) == 0) co_return std::nullopt;
-        on_each_context([node](cluster_context& context) {
+        pools_.links().drop_node(node);  // closes the connections released since the last pass
+        if (pools_.links().link_count(node) == 0) co_return std::nullopt;
+        pools_.on_each_context([node](cluster_context& context) {
             context.evict_idle_sessions(node, node_wait::connections);
         });
         if (clock::now() >= until) {
@@ -185,68 +185,23 @@ awaitable<ha::outcome> cluster::decide_here(ha::proposal wanted)
          .drain_timeout = wanted.is_forced ? forced_promotion_limit : settings_->recovery_timeout});
 }
 
-void cluster::publish_paused(std::set<std::string> names)
+void cluster::set_paused(paused_databases names)
 {
-    paused_ =
-        names.empty() ? nullptr : std::make_shared<const std::set<std::string>>(std::move(names));
-    on_each_context([paused = paused_](cluster_context& context) { context.publish(paused); });
-}
-
-void cluster::pause(const std::string& database)
-{
-    auto names = paused_ ? *paused_ : std::set<std::string>{};
-    names.insert(database);
-    publish_paused(std::move(names));
-}
-
-awaitable<bool> cluster::wait_until_unused(std::string database, std::function<bool()> is_wanted)
-{
-    runtime::timer poll{process_.control.get_executor()};
-    for (;;) {
-        if (!paused_ || !paused_->contains(database) || !is_wanted()) co_return false;
-        // Closes the server connections that have become idle since the last pass.
-        pool_.drop_parked(database);
-        on_each_context([database](cluster_context& context) {
-            context.idle.drop_if([&database](const server_connection& link) {
-                return database.empty() || link.owning_pool()->database == database;
-            });
-        });
-        if (pool_.link_count_of(database) == 0) co_return true;
-        poll.expires_after(poll_period);
-        const auto passed = co_await poll.async_wait(tuple_token);
-        static_cast<void>(passed);
+    roles_.set_lingering(!names);
+    pools_.set_paused(std::move(names));
+    // An idle connection of ours would keep a database from being renamed or dropped.
+    if (const auto& paused = pools_.paused()) {
+        for (const auto& each : *paused) roles_.leave(each);
     }
-}
-
-void cluster::resume(const std::string& database)
-{
-    if (!paused_) return;
-    auto names = *paused_;
-    names.erase(database);
-    publish_paused(std::move(names));
-}
-
-void cluster::resume_all()
-{
-    if (paused_) publish_paused({});
-}
-
-void cluster::reconnect(const std::string& database)
-{
-    if (database.empty())
-        renew_connections();
-    else
-        leave_database(database);
-}
-
-void cluster::end_sessions(const std::string& database)
-{
-    on_each_context([database](cluster_context& context) { context.end_sessions_of(database); });
 }
 
 void cluster::signal_session(std::uint32_t pid, session_signal what)
 {
-    on_each_context([pid, what](cluster_context& context) { context.signal_session(pid, what); });
+    for (int worker = 0; worker < process_.services.worker_count; ++worker) {
+        process_.services.run_on(worker, [pid, what](worker_context& home) {
+            home.for_each_session([=](hosted_session& each) { each.signal(pid, what); });
+        });
+    }
 }
 
 /// Waits until the state of every node is known and no failover is running. A command may arrive

@@ -25,7 +25,7 @@ runtime::awaitable<bool> cluster::has_background_work()
                                      &session_facts::activity) > 0)
         co_return true;
     const auto is_busy = std::make_shared<std::atomic<bool>>(false);
-    on_each_context([is_busy](cluster_context& context) {
+    pools_.on_each_context([is_busy](cluster_context& context) {
         if (context.catalog().is_busy()) *is_busy = true;
     });
     co_await process_.synchronize_workers();

@@ -16,10 +16,10 @@ awaitable<> cluster::drain_listeners()
 {
     // Not with a watchdog: its other nodes would not hold their writers back, so listening clients
     // could silently miss notifications. Those clients are disconnected instead.
-    if (process_.watchdog || !notifications_->is_in_use()) co_return;
+    if (process_.watchdog || !pools_.notifications()->is_in_use()) co_return;
     if (view_->primary >= 0 || listener_move_ == listener_move::running) co_return;
     listener_move_ = listener_move::due;
-    notifications_->drain();
+    pools_.notifications()->drain();
     co_await wait_for_listeners();
 }
 
@@ -28,7 +28,7 @@ awaitable<> cluster::wait_for_listeners()
     if (listener_move_ == listener_move::none) co_return;
     const auto done =
         std::make_shared<runtime::timer>(process_.control.get_executor(), clock::time_point::max());
-    notifications_->when_settled([this, weak = std::weak_ptr{done}] {
+    pools_.notifications()->when_settled([this, weak = std::weak_ptr{done}] {
         boost::asio::post(process_.control, [weak] {
             if (const auto waiting = weak.lock()) waiting->cancel();
         });
@@ -40,10 +40,10 @@ awaitable<> cluster::wait_for_listeners()
 /// the view until those have moved; it is then published again.
 bool cluster::publish_to_listeners(const ha::cluster_view_ptr& view)
 {
-    if (notifications_) notifications_->publish(view);
+    if (pools_.notifications()) pools_.notifications()->publish(view);
     if (listener_move_ == listener_move::due && view->primary >= 0) {
         listener_move_ = listener_move::running;
-        notifications_->when_settled([this, primary = view->primary] {
+        pools_.notifications()->when_settled([this, primary = view->primary] {
             boost::asio::post(process_.control, [this, primary] {
                 const bool is_unchanged = monitor_->view()->primary == primary;
                 listener_move_ = is_unchanged ? listener_move::none : listener_move::due;

@@ -65,7 +65,7 @@ public:
                                                                       std::string sql) = 0;
     virtual runtime::awaitable<ha::connection_loan> borrow_connection(int node,
                                                                       ha::check_login login) = 0;
-    /// Lists the sessions and server connections of all workers. Returns nullopt if a worker does
+    /// Lists the sessions and server connections of this cluster. Returns nullopt if a worker does
     /// not answer within ten seconds.
     virtual runtime::awaitable<std::optional<census>> list_sessions() = 0;
     /// Sums the query statistics of all workers. Returns nullopt as list_sessions() does.
@@ -112,18 +112,8 @@ public:
     /// continues if the awaiting task is cancelled.
     virtual runtime::awaitable<ha::outcome> recover(int node) = 0;
 
-    /// Holds back new transactions of a database until resume(). An empty name means all databases.
-    virtual void pause(const std::string& database) = 0;
-    virtual void resume(const std::string& database) = 0;
+    /// See database_operations::pause().
     virtual const paused_databases& paused() const = 0;
-    /// Waits until a paused database has no server connection; in session pooling, until its
-    /// clients have left. Returns false if it is resumed first or `is_wanted` returns false.
-    virtual runtime::awaitable<bool> wait_until_unused(std::string database,
-                                                       std::function<bool()> is_wanted) = 0;
-    /// Closes the server connections of a database as soon as they are idle. An empty name means
-    /// all databases.
-    virtual void reconnect(const std::string& database) = 0;
-    virtual void end_sessions(const std::string& database) = 0;
     /// Cancels the statement of the session with this pid, or ends the session. Does not wait.
     virtual void signal_session(std::uint32_t pid, session_signal what) = 0;
 };

@@ -22,8 +22,8 @@ constexpr std::chrono::milliseconds removal_poll_period{10};
 
 bool cluster::has_connections(int node)
 {
-    pool_.drop_node(node);  // closes the connections released since the last call
-    return pool_.link_count(node) > 0;
+    pools_.links().drop_node(node);  // closes the connections released since the last call
+    return pools_.links().link_count(node) > 0;
 }
 
 /// Resets a node's statistics, so that a new node does not inherit the counts of a removed one with
@@ -31,12 +31,11 @@ bool cluster::has_connections(int node)
 void cluster::clear_statistics(int node)
 {
     status_.counters.clear(node);
-    for (int worker = 0; auto* const each : contexts_) {
-        each->loop.post([&figures = process_.services.figures.of_worker(worker++), node] {
-            for (auto& durations : figures.request_times[static_cast<std::size_t>(node)])
-                durations.clear();
-        });
-    }
+    pools_.on_each_context([this, node](cluster_context& context) {
+        auto& figures = process_.services.figures.of_worker(context.loop.index());
+        for (auto& durations : figures.request_times[static_cast<std::size_t>(node)])
+            durations.clear();
+    });
 }
 
 ha::outcome cluster::refuses_removal(const std::vector<int>& nodes) const

@@ -13,9 +13,19 @@ namespace {
 
 using limit_kind = reached_slot_limit::kind;
 
+std::string defined_limit_name(const pool_load& full)
+{
+    if (full.limit->what == limit_kind::user)
+        return fmt::format("max_user_connections for user \"{}\"", full.user);
+    if (full.limit->what == limit_kind::database)
+        return fmt::format("max_db_connections for database \"{}\"", full.database);
+    return fmt::format("pool_size for user \"{}\" in database \"{}\"", full.user, full.database);
+}
+
 /// Names the limit that a full pool has reached.
 std::string limit_name(const pool_load& full)
 {
+    if (full.limit->is_defined) return defined_limit_name(full);
     switch (full.limit->what) {
     case limit_kind::pool:
         return fmt::format("num_init_children for a pool of user \"{}\" in database \"{}\"",
@@ -37,15 +47,17 @@ std::string limit_name(const pool_load& full)
 
 bool counts_against(const session_facts& session, const pool_load& full)
 {
-    if (!session.has_pool_slot) return false;
+    if (!session.has_pool_slot || session.is_defined != full.limit->is_defined) return false;
     const int standby = full.limit->standby;
     if (standby >= 0 ? std::ranges::count(session.links, standby, &link_facts::node) == 0
                      : session.has_only_standbys)
         return false;
     switch (full.limit->what) {
-    case limit_kind::pool: return session.pool_id == full.id;
+    case limit_kind::pool:
+        if (!session.is_defined) return session.pool_id == full.id;
+        return session.user == full.user && session.pool_name() == full.database;
     case limit_kind::user: return session.user == full.user;
-    case limit_kind::database: return session.database == full.database;
+    case limit_kind::database: return session.pool_name() == full.database;
     default: return true;
     }
 }
@@ -93,7 +105,8 @@ std::optional<pool_load> full_pool_log::take_due(std::span<const pool_load> pool
     auto sum = *due;
     for (const auto& each : pools) {
         if (&each == due || !each.limit || limit_name(each) != name) continue;
-        if (due->limit->what == limit_kind::pool && each.id != due->id) continue;
+        if (due->limit->what == limit_kind::pool && !due->limit->is_defined && each.id != due->id)
+            continue;
         sum.waiting_count += each.waiting_count;
         sum.failed_count += each.failed_count;
         sum.longest_wait = std::max(sum.longest_wait, each.longest_wait);

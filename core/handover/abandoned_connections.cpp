@@ -125,7 +125,7 @@ runtime::awaitable<> release_abandoned_connections(sweep_context process)
         const auto report = process.report.get();
         const bool has_virtual_ip = !report.delegate_ip.empty() && report.leader == report.self;
         if (std::exchange(had_virtual_ip, has_virtual_ip) && !has_virtual_ip)
-            process.cluster.reconnect({});
+            process.databases.reconnect({});
         co_await lost_hosts.sweep(report);
     }
 }

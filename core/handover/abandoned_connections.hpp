@@ -2,6 +2,7 @@
 
 #include "config/parameters/settings.hpp"
 #include "core/cluster/cluster_operations.hpp"
+#include "core/cluster/database_operations.hpp"
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/tls/tls_context.hpp"
 #include "ha/watchdog/watchdog_report.hpp"
@@ -17,6 +18,7 @@ struct sweep_context {
     const runtime::tls_contexts& tls;
     const ha::shared_watchdog_report& report;
     cluster_operations& cluster;
+    database_operations& databases;
 };
 
 /// Frees the server connections that clients leave behind when they move to another watchdog node.

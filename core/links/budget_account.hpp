@@ -20,6 +20,7 @@
 namespace pgtorii::core {
 
 struct budget_limit;
+class link_pool;
 
 /// A client's request for a pool slot, which can wait in a queue.
 struct slot_request {
@@ -83,6 +84,9 @@ struct budget_limit {
     std::size_t slot_count = 0;
     /// Zero in primary_budget, because connections are counted under their node's ID.
     std::size_t connection_count = 0;
+    std::size_t opened_reserve = 0;  ///< The part of count_max that comes from reserve_pool_size.
+    /// Holds all connections that count against this limit. Null if several may.
+    link_pool* holder = nullptr;
     std::vector<std::size_t> slots_by_worker;
     /// The queues of authenticated and of unauthenticated clients that wait for this limit.
     std::array<slot_queue::set<&slot_queue::in_limit, slot_queue::older>, 2> blocked;
@@ -94,6 +98,7 @@ struct budget_limit {
 class budget_account {
 public:
     int server() const { return server_; }
+    link_pool* holder() const { return limits_.front()->holder; }
     /// Returns true if a pool slot must not be kept idle. A worker checks this after it has
     /// published an idle slot, and a waiting client looks for idle slots after this was set, so one
     /// of them sees the other.
@@ -131,6 +136,7 @@ private:
     friend class pool_budget;
     std::string user_;
     std::string database_;
+    link_pool* holder_ = nullptr;
     std::vector<std::unique_ptr<budget_account>> all_;
     std::array<std::atomic<budget_account*>, budget_count_max> by_server_{};
 };

@@ -1,5 +1,7 @@
 #include "core/links/link_home.hpp"
 
+#include "config/parameters/definitions.hpp"
+
 #include <utility>
 
 namespace pgtorii::core {
@@ -24,9 +26,33 @@ server_place link_home::place_of(int node) const
     return {target.addresses, target.certificate_name(), tls.servers};
 }
 
+server_place link_home::place_for(const server_connection& link) const
+{
+    auto place = place_of(link.node());
+    if (!settings->definition || place.addresses.empty()) return place;
+    const auto& hosts = view->at(link.node()).hosts;
+    const auto& family = link.owning_pool()->family;
+    const auto turn =
+        family ? family->host_turn.fetch_add(settings->definition->is_round_robin ? 1 : 0) : 0;
+    place.addresses.clear();
+    for (std::size_t i = 0; i < hosts.size(); ++i) {
+        const auto& host = hosts[(turn + i) % hosts.size()];
+        place.addresses.append_range(host.addresses);
+        place.hosts.resize(place.addresses.size(), host.name);
+    }
+    return place;
+}
+
+void link_home::note_failed_login(const pool& of) const
+{
+    if (of.family && settings->definition && !settings->definition->is_round_robin)
+        ++of.family->host_turn;
+}
+
 server_place link_home::place_of(const server_connection& link) const
 {
     auto place = place_of(link.node());
+    if (!link.host.empty()) place.host = link.host;
     place.addresses.assign(1, link.address);
     return place;
 }

@@ -38,12 +38,20 @@ public:
     settings_ptr settings;
     runtime::tls_contexts tls;  ///< For new connections.
     ha::cluster_view_ptr view;
+    /// Grows when a defined name gets other hosts or another database. The pools of an earlier
+    /// edition open no connection, and their sessions move to new ones.
+    std::uint32_t edition = 0;
     idle_leases idle;                          ///< The idle connections that this worker keeps.
     ha::password_source* passwords = nullptr;  ///< Set before the worker runs.
 
     /// Returns the endpoint of a node. It has no addresses if the node does not exist or its name
     /// does not resolve.
     server_place place_of(int node) const;
+    /// Returns the endpoint for a new connection. Of several hosts, the one whose turn it is comes
+    /// first.
+    server_place place_for(const server_connection& link) const;
+    /// Passes the turn to the next host after a failed login, unless each connection does that.
+    void note_failed_login(const pool& of) const;
     /// Returns the endpoint of an open connection. A cancel request must reach the same server.
     server_place place_of(const server_connection& link) const;
     /// Delivers the SCRAM keys of a password for a server's salt: at once if they are cached, and

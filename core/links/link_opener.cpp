@@ -12,13 +12,14 @@ link_opener::link_opener(link_home& home, server_connection& link,
                          std::string packet, std::string_view user, bool relays)
     : home_(home),
       link_(link),
+      pool_(link.owning_pool()),
       dial_events_(dial_events),
       secret_event_(secret_event),
       packet_(std::move(packet)),
       user_(user),
       relays_challenges_(relays),
       secrets_(credential::for_servers(link.owning_pool()->credential)),
-      dial_(std::in_place, link.transport, dial_events, home.place_of(link.node()))
+      dial_(std::in_place, link.transport, dial_events, home.place_for(link))
 {
     const auto id = static_cast<std::size_t>(link.node());
     if (id >= home.view->nodes.size()) return;
@@ -27,9 +28,17 @@ link_opener::link_opener(link_home& home, server_connection& link,
     if (secrets_.current == credential::of_command()) use_password_command(home.view->nodes[id]);
 }
 
+link_opener::~link_opener()
+{
+    // Also after a timeout, which only the owner knows about.
+    if (outcome_.what == opening::outcome::unreachable) home_.note_failed_login(*pool_);
+}
+
 link_opener::step link_opener::go_on()
 {
     if (!std::exchange(has_begun_, true) && link_.owning_pool()->family) {
+        if (link_.owning_pool()->edition != home_.edition)
+            return fail("the definition of the database has changed");
         begin_attempts();
         // The pool's own password has been rejected before, so it comes second.
         if (const auto own = secrets_.current;
@@ -94,6 +103,7 @@ link_opener::step link_opener::advance_connect()
     if (reached == server_dial::state::waiting) return step::waits;
     if (reached == server_dial::state::failed) return fail(dial_->failure().message());
     link_.address = dial_->address();
+    if (home_.settings->definition) link_.host = dial_->host();
     link_.connected_at = home_.loop.now();
     link_.plan_age.note_no_plans(link_.connected_at, false);
     runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);

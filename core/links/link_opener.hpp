@@ -35,6 +35,7 @@ public:
     /// credential. All arguments except the packet must outlive this object.
     link_opener(link_home& home, server_connection& link, const server_dial::listener& dial_events,
                 std::uint32_t secret_event, std::string packet, std::string_view user, bool relays);
+    ~link_opener();
 
     /// Accepts the role and defaults that the server gives, and moves the connection to the pool
     /// that has them. Otherwise the connection gets those of its pool. Call it before go_on().
@@ -76,6 +77,7 @@ private:
 
     link_home& home_;
     server_connection& link_;
+    std::shared_ptr<pool> pool_;  // the connection may be destroyed first
     server_dial::listener dial_events_;
     std::uint32_t secret_event_;
     std::string packet_;

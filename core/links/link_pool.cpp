@@ -47,7 +47,14 @@ std::size_t hash_of_reported(const server_connection& link)
 }  // namespace
 
 link_pool::link_pool(slot_limits limits, recall_function recall)
-    : budget_(std::move(limits)),
+    : link_pool(std::make_shared<shared_budget>(std::move(limits)), std::move(recall))
+{
+}
+
+link_pool::link_pool(std::shared_ptr<shared_budget> budget, recall_function recall)
+    : shared_(std::move(budget)),
+      budget_(shared_->budget_),
+      mutex_(shared_->mutex_),
       recall_(std::move(recall))
 {
 }
@@ -57,11 +64,19 @@ link_pool::~link_pool()
     drop_parked({});
     always_assert(
         std::ranges::all_of(link_counts_, [](const auto& each) { return each.second == 0; }));
+    const std::lock_guard guard{mutex_};
+    std::erase(shared_->members_, this);
+}
+
+bool link_pool::has_pools() const
+{
+    const std::lock_guard guard{mutex_};
+    return !pools_.empty();
 }
 
 std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view user,
                                       std::string_view database, const credential_ptr& proven,
-                                      std::string_view alias)
+                                      std::string_view alias, std::uint32_t edition)
 {
     const auto application = protocol::startup_value(packet, "application_name");
     const bool shares_names = application && is_kept_by_servers(*application);
@@ -69,7 +84,9 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
                              : std::string{packet};
     if (!alias.empty()) name.append(alias).append(1, '\0');
     if (proven) name += proven->pool_key();
+    if (edition != 0) name.insert(0, std::to_string(edition));  // a packet begins with a zero byte
     const std::lock_guard guard{mutex_};
+    if (!std::exchange(is_member_, true)) shared_->members_.push_back(this);
     auto& found = pools_[name];
     if (!found) {
         found = std::make_shared<pool>();
@@ -79,10 +96,12 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
         found->credential = proven;
         found->user = user;
         found->database = database;
+        found->name = budget_.limits().of_definitions && !alias.empty() ? alias : database;
+        found->edition = edition;
         found->application_name = application.value_or(std::string_view{});
         found->shares_names = shares_names;
         found->reserves_for_currval = number_keepers_.contains(who_and_where(*found));
-        found->family->accounts = budget_.add_pool(found->user, found->database);
+        found->family->accounts = budget_.add_pool(found->user, found->name, this);
     }
     auto current = current_sibling(found);
     current->was_entered = true;
@@ -167,6 +186,7 @@ bool link_pool::note_login(server_connection& link, bool is_primary)
 void link_pool::set_welcome(pool& of, std::shared_ptr<const core::welcome> what)
 {
     const std::lock_guard guard{mutex_};
+    if (of.family) of.family->last_welcome = what;
     if (!of.has_login_trigger && !of.is_superseded()) of.welcome = std::move(what);
     of.login.accept();
     of.lets_in = true;
@@ -177,6 +197,23 @@ void link_pool::forget_welcomes()
     const std::lock_guard guard{mutex_};
     roles_altered_at_ = clock::now();
     for (auto& [key, each] : pools_) each->welcome.reset();
+}
+
+std::shared_ptr<const core::welcome> link_pool::last_welcome_of(const pool& of) const
+{
+    const std::lock_guard guard{mutex_};
+    return of.family->last_welcome;
+}
+
+void link_pool::forget_servers()
+{
+    const std::lock_guard guard{mutex_};
+    for (auto& [key, each] : pools_) {
+        each->welcome.reset();
+        each->lets_in = false;
+    }
+    demands_.clear();
+    passwords_.clear();
 }
 
 std::shared_ptr<const core::welcome> link_pool::welcome_of(const pool& of,
@@ -304,9 +341,12 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
     std::set<std::string_view> users;
     for (const auto& [name, each] : pools_) users.insert(each->user);
     std::erase_if(passwords_, [&users](const auto& each) { return !users.contains(each.first); });
-    budget_.expire_spares(now);
+    // The members of a budget are swept at the same time, and one does this for all.
+    if (std::exchange(shared_->expired_at_, now) != now || shared_->members_.size() == 1) {
+        budget_.expire_spares(now);
+        budget_.forget_unused_pools();
+    }
     evict_surplus(expired);
-    budget_.forget_unused_pools();
     std::erase_if(demands_, [now](const auto& each) { return each.second.at + demand_life < now; });
 }
 
@@ -405,23 +445,25 @@ void link_pool::leave_database(std::string_view database, clock::time_point now)
     }
 }
 
-void link_pool::drop_parked(std::string_view database)
+void link_pool::drop_parked(std::string_view name)
 {
     connection_list dropped;
     const std::lock_guard guard{mutex_};
     for (auto& [key, each] : pools_) {
-        if (!database.empty() && each->database != database) continue;
+        if (!name.empty() && each->name != name) continue;
         for (auto& [node, links] : each->parked)
             std::ranges::move(links, std::back_inserter(dropped));
         each->parked.clear();
     }
 }
 
-void link_pool::renew()
+void link_pool::renew(std::string_view name)
 {
     connection_list dropped;
     const std::lock_guard guard{mutex_};
-    for (auto& [key, each] : pools_) renew_pool(*each, dropped);
+    for (auto& [key, each] : pools_) {
+        if (name.empty() || each->name == name) renew_pool(*each, dropped);
+    }
 }
 
 std::size_t link_pool::turn_count() const
@@ -457,22 +499,23 @@ std::vector<parked_link_facts> link_pool::parked_links() const
 {
     std::vector<parked_link_facts> found;
     const std::lock_guard guard{mutex_};
+    const bool is_defined = budget_.limits().of_definitions != nullptr;
     for (const auto& [key, each] : pools_) {
         for (const auto& [node, links] : each->parked) {
             for (const auto& link : links) {
-                found.push_back({each->user, each->database, link->facts()});
+                found.push_back({each->user, each->name, link->facts(), is_defined});
             }
         }
     }
     return found;
 }
 
-std::size_t link_pool::link_count_of(std::string_view database) const
+std::size_t link_pool::link_count_of(std::string_view name) const
 {
     const std::lock_guard guard{mutex_};
     std::size_t count = 0;
     for (const auto& [key, each] : pools_) {
-        if (database.empty() || each->database == database) count += each->link_count;
+        if (name.empty() || each->name == name) count += each->link_count;
     }
     return count;
 }

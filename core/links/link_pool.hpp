@@ -16,6 +16,7 @@
 #include <mutex>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -50,6 +51,10 @@ struct pool_family {
     login_defaults_ptr current;  ///< What the primary gives to new sessions.
     std::uint64_t current_id = 0;
     clock::time_point current_at = clock::time_point::min();  ///< When that login began.
+    /// The last welcome of its pools, which outlasts their connections.
+    std::shared_ptr<const core::welcome> last_welcome;
+    /// Selects the host of the next connection, if a definition has several.
+    std::atomic<std::size_t> host_turn{0};
     std::string role_name;  ///< As a server has reported it. Empty until a client has logged in.
 };
 
@@ -59,6 +64,10 @@ struct pool_origin {
     credential_ptr credential;  ///< Proves the user to servers; null: only those that ask nothing.
     std::string user;
     std::string database;
+    /// The database for limits, PAUSE, statistics and the catalog cache. It is the name that the
+    /// client has given if that is a defined one, and otherwise `database`.
+    std::string name;
+    std::uint32_t edition = 0;     ///< See link_home::edition.
     std::string application_name;  ///< Of that message.
     /// Other sessions may have another application_name, which many clients make of a process id or
     /// host: a link is told whose it is. False: they have none, or one that servers change.
@@ -135,12 +144,36 @@ struct waiting_session : slot_request {
 struct pool_load {
     std::uintptr_t id = 0;  ///< Its address, only to be compared.
     std::string user;
-    std::string database;
+    std::string database;  ///< The pool's name.
     std::size_t link_count = 0;
     std::size_t waiting_count = 0;  ///< Includes unauthenticated clients.
     clock::duration longest_wait{};
     std::optional<reached_slot_limit> limit{};  ///< Set if clients wait because a limit is reached.
     std::size_t failed_count = 0;               ///< See link_pool::take_failed_checkouts().
+};
+
+/// A pool_budget with its mutex. The link_pools of all defined names share one, so that a user's
+/// limit covers them all.
+class shared_budget {
+public:
+    explicit shared_budget(slot_limits limits) : budget_(std::move(limits)) {}
+
+    /// Connections beyond the new limits are closed as they become idle.
+    void set_limits(const slot_limits& limits);
+
+private:
+    friend class link_pool;
+
+    /// `worker` is the calling worker, or negative for another thread. The caller holds the mutex.
+    void apply_effects(int worker);
+    /// Returns `holder`, or all members if it is null.
+    std::span<link_pool* const> holders(link_pool* const& holder) const;
+    std::size_t recall(const slot_recall& wanted, const std::function<void()>& done) const;
+
+    std::mutex mutex_;
+    pool_budget budget_;
+    std::vector<link_pool*> members_;  // those that have had a pool
+    clock::time_point expired_at_{};
 };
 
 /// Keeps the pools and their idle connections, and applies the decisions of the pool_budget.
@@ -155,13 +188,13 @@ public:
     using recall_function =
         std::function<std::size_t(slot_recall, const std::function<void()>& done)>;
     explicit link_pool(slot_limits limits, recall_function recall = {});
+    link_pool(std::shared_ptr<shared_budget> budget, recall_function recall);
     ~link_pool();
 
     static constexpr std::size_t extra_turn_count_max = pool_budget::reserve_slot_count;
 
     std::size_t link_count_max() const;
-    /// Connections beyond the new limits are closed as they become idle.
-    void set_limits(const slot_limits& limits);
+    void set_limits(const slot_limits& limits) { shared_->set_limits(limits); }
     /// Negative: there is no primary.
     void set_primary(int node);
     struct smart_shutdown {
@@ -175,7 +208,9 @@ public:
     /// a database has pools of its own, since it may have its own pool mode.
     std::shared_ptr<pool> find(std::string_view packet, std::string_view user,
                                std::string_view database, const credential_ptr& proven = {},
-                               std::string_view alias = {});
+                               std::string_view alias = {}, std::uint32_t edition = 0);
+    /// Returns true if there is a pool. Without one there is no connection and no session.
+    bool has_pools() const;
 
     // Slots and the connections that they permit: link_pool_checkout.cpp. A turn is a slot of the
     // primary.
@@ -187,6 +222,8 @@ public:
     bool take_slot(pool_slot slot, const budget_limit** exhausted = nullptr);
     pool_budget::outcome take_slot_or_queue(waiting_session& who);
     void return_slot(pool_slot slot);
+    /// Call it for a client that has waited for reserve_pool_timeout.
+    void open_reserve(const waiting_session& who);
     /// Recalls the idle slots that `who` waits for. Returns how often `done` will be called.
     std::size_t recall_for(const waiting_session& who, const std::function<void()>& done);
     /// A turn that a stranger got is no stranger's any more: he is known now, or gives it back.
@@ -275,6 +312,10 @@ public:
     /// The next login of each pool asks a server, and so finds out whether ALTER ROLE or ALTER
     /// DATABASE has changed what it reports.
     void forget_welcomes();
+    /// Returns the last welcome of the pool's family, however old, or null.
+    std::shared_ptr<const core::welcome> last_welcome_of(const pool& of) const;
+    /// Forgets what the servers have said about logins, because other servers take their place.
+    void forget_servers();
     /// Returns the time of the last forget_welcomes().
     clock::time_point roles_altered_at() const { return roles_altered_at_; }
     /// Null: a server has to be asked. So it has when none has let this user in since: it may want
@@ -325,11 +366,11 @@ public:
     void leave_database(std::string_view database, clock::time_point now);
     /// PostgreSQL waits half of it for others to go.
     static constexpr std::chrono::seconds leave_time{10};
-    /// Closes the parked links to a database; an empty name stands for all.
-    void drop_parked(std::string_view database);
+    /// Closes the parked links of the pools with this name; an empty name stands for all.
+    void drop_parked(std::string_view name);
     /// The same, and those in use when they are given back: they were opened by rules that hold no
     /// more.
-    void renew();
+    void renew(std::string_view name = {});
     /// A link of before the last renewal of its pool, or one with a login event trigger.
     bool is_outdated(const server_connection& link) const
     {
@@ -345,8 +386,8 @@ public:
     /// Returns the pools in which checkouts have failed since the last call: the queue was full, or
     /// a client left it without a slot. Such clients may never wait long enough for loads().
     std::vector<pool_load> take_failed_checkouts();
-    /// Connections of this database, to whatever server; an empty name stands for all.
-    std::size_t link_count_of(std::string_view database) const;
+    /// Connections of the pools with this name, to whatever server; an empty name stands for all.
+    std::size_t link_count_of(std::string_view name) const;
 
     /// For tests and SHOW.
     std::size_t turn_count() const;
@@ -356,6 +397,7 @@ public:
 
 private:
     friend class server_connection;
+    friend class shared_budget;
 
     /// For ~server_connection.
     void forget(server_connection& gone);
@@ -369,11 +411,14 @@ private:
     bool must_close(const server_connection& link, clock::time_point now, bool is_of_look_up) const;
     bool pass_locally(std::unique_ptr<server_connection>& link);
     void note_failed_checkout(const waiting_session& who);
-    void apply_effects(int worker);
+    void apply_effects(int worker) { shared_->apply_effects(worker); }
 
-    pool_budget budget_;
+    const std::shared_ptr<shared_budget> shared_;
+    pool_budget& budget_;
+    std::mutex& mutex_;
     const recall_function recall_;
-    mutable std::mutex mutex_;
+    bool is_member_ = false;  // of shared_
+    std::size_t extra_turn_count_ = 0;
     std::unordered_map<std::string, std::shared_ptr<pool>> pools_;
     struct told_demand {
         challenge asked;

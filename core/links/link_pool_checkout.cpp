@@ -10,8 +10,7 @@
 namespace pgtorii::core {
 
 /// Wakes the sessions whose wait for a pool slot has ended, and asks workers for their idle slots.
-/// `worker` is the calling worker, or negative for another thread. The caller holds the mutex.
-void link_pool::apply_effects(int worker)
+void shared_budget::apply_effects(int worker)
 {
     const auto wake = [worker](waiting_session& waiter) {
         waiter.wake(waiter.slot.worker == worker);
@@ -23,23 +22,36 @@ void link_pool::apply_effects(int worker)
     for (auto* const each : due.rejected) {
         auto& waiter = static_cast<waiting_session&>(*each);
         waiter.is_rejected = true;
-        note_failed_checkout(waiter);
+        waiter.slot.account->holder()->note_failed_checkout(waiter);
         wake(waiter);
     }
-    for (const auto each : due.recalls) {
-        if (recall_) recall_(each, {});
-    }
+    for (const auto& each : due.recalls) recall(each, {});
     due.granted.clear();
     due.rejected.clear();
     due.recalls.clear();
 }
 
-void link_pool::set_limits(const slot_limits& limits)
+std::span<link_pool* const> shared_budget::holders(link_pool* const& holder) const
+{
+    return holder ? std::span{&holder, 1} : std::span<link_pool* const>{members_};
+}
+
+std::size_t shared_budget::recall(const slot_recall& wanted,
+                                  const std::function<void()>& done) const
+{
+    std::size_t count = 0;
+    for (const auto* const each : holders(wanted.holder)) {
+        if (each->recall_) count += each->recall_(wanted, done);
+    }
+    return count;
+}
+
+void shared_budget::set_limits(const slot_limits& limits)
 {
     connection_list closed;  // these connections close after the mutex is unlocked
     const std::lock_guard guard{mutex_};
     budget_.set_limits(limits);
-    evict_surplus(closed);
+    for (auto* const each : members_) each->evict_surplus(closed);
     apply_effects(-1);
 }
 
@@ -95,10 +107,17 @@ void link_pool::return_slot(pool_slot slot)
     apply_effects(slot.worker);
 }
 
+void link_pool::open_reserve(const waiting_session& waiter)
+{
+    const std::lock_guard guard{mutex_};
+    if (waiter.is_queued) budget_.open_reserve(*waiter.of->family->accounts);
+    apply_effects(waiter.slot.worker);
+}
+
 std::size_t link_pool::recall_for(const waiting_session& waiter, const std::function<void()>& done)
 {
     const std::lock_guard guard{mutex_};
-    return waiter.is_queued && recall_ ? recall_(pool_budget::recall_for(waiter), done) : 0;
+    return waiter.is_queued ? shared_->recall(pool_budget::recall_for(waiter), done) : 0;
 }
 
 bool link_pool::is_within_share(const budget_account& of, clock::time_point now)
@@ -143,7 +162,9 @@ link_pool::look_up_turn link_pool::take_look_up_turn(pool& of, int worker)
 {
     const std::lock_guard guard{mutex_};
     if (budget_.take({&of.family->accounts->primary(), worker})) return look_up_turn::session;
-    return budget_.take_reserve_slot() ? look_up_turn::extra : look_up_turn::none;
+    if (extra_turn_count_ == extra_turn_count_max) return look_up_turn::none;
+    ++extra_turn_count_;
+    return look_up_turn::extra;
 }
 
 void link_pool::return_look_up_turn(pool& of, int worker, look_up_turn which)
@@ -151,7 +172,8 @@ void link_pool::return_look_up_turn(pool& of, int worker, look_up_turn which)
     if (which == look_up_turn::session) return_slot({&of.family->accounts->primary(), worker});
     if (which != look_up_turn::extra) return;
     const std::lock_guard guard{mutex_};
-    budget_.release_reserve_slot();
+    always_assert(extra_turn_count_ > 0);
+    --extra_turn_count_;
 }
 
 /// If `change` more connections would exceed a limit of the account, moves the oldest idle
@@ -168,13 +190,15 @@ bool link_pool::evict_for(const budget_account& account, std::ptrdiff_t change,
 bool link_pool::evict_oldest(const budget_limit* limit, int node, connection_list& closed)
 {
     std::deque<std::unique_ptr<server_connection>>* oldest = nullptr;
-    for (auto& [key, each] : pools_) {
-        const auto found = each->parked.find(node);
-        if (found == each->parked.end() || found->second.empty()) continue;
-        const auto& first = *found->second.front();
-        if (first.counted_in_->counts_against(limit) &&
-            (!oldest || first.returned_at < oldest->front()->returned_at))
-            oldest = &found->second;
+    for (auto* const holder : shared_->holders(limit->holder)) {
+        for (auto& [key, each] : holder->pools_) {
+            const auto found = each->parked.find(node);
+            if (found == each->parked.end() || found->second.empty()) continue;
+            const auto& first = *found->second.front();
+            if (first.counted_in_->counts_against(limit) &&
+                (!oldest || first.returned_at < oldest->front()->returned_at))
+                oldest = &found->second;
+        }
     }
     if (!oldest) return false;
     pool_budget::remove_connection(*std::exchange(oldest->front()->counted_in_, nullptr));
@@ -185,7 +209,7 @@ bool link_pool::evict_oldest(const budget_limit* limit, int node, connection_lis
 
 void link_pool::evict_surplus(connection_list& closed)
 {
-    const auto extra = static_cast<std::ptrdiff_t>(budget_.used_reserve_count());
+    const auto extra = static_cast<std::ptrdiff_t>(extra_turn_count_);
     for (auto& [key, each] : pools_) {
         for (auto& [node, links] : each->parked) {
             while (!links.empty() && evict_for(*links.front()->counted_in_, -extra, closed)) {
@@ -225,8 +249,7 @@ bool link_pool::is_over_limit(const pool& of, int node)
 bool link_pool::must_close(const server_connection& link, clock::time_point now,
                            bool is_for_lookup) const
 {
-    const auto extra =
-        is_for_lookup ? 0 : static_cast<std::ptrdiff_t>(budget_.used_reserve_count());
+    const auto extra = is_for_lookup ? 0 : static_cast<std::ptrdiff_t>(extra_turn_count_);
     return now < link.owning_pool()->left_until || is_outdated(link) ||
            pool_budget::would_exceed(*link.counted_in_, -extra);
 }
@@ -317,7 +340,7 @@ reached_slot_limit link_pool::bound_of(const budget_account& of) const
     } else if (failed_checkouts_.size() < listed_pool_count_max) {
         failed_checkouts_.push_back({.id = id,
                                      .user = of.user,
-                                     .database = of.database,
+                                     .database = of.name,
                                      .limit = budget_.bound_of(*waiter.slot.account),
                                      .failed_count = 1});
     }
@@ -338,7 +361,7 @@ std::vector<pool_load> link_pool::loads(clock::time_point now, bool includes_lin
         if (is_new) {
             found.push_back({.id = reinterpret_cast<std::uintptr_t>(&of),
                              .user = of.user,
-                             .database = of.database,
+                             .database = of.name,
                              .link_count = of.link_count});
         }
         return found[position->second];
@@ -346,6 +369,7 @@ std::vector<pool_load> link_pool::loads(clock::time_point now, bool includes_lin
     const std::lock_guard guard{mutex_};
     for (const auto* const queue : budget_.queues()) {
         const auto& first = static_cast<const waiting_session&>(queue->requests.front());
+        if (first.slot.account->holder() != this) continue;
         auto& load = load_of(*first.of);
         load.waiting_count += queue->requests.size();
         const auto wait = now - first.since;

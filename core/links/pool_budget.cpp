@@ -14,12 +14,16 @@ static_assert(index_of_budget(config::backend_index_max) < budget_count_max);
 
 enum limit_index : std::uint8_t { pool_limit, user_limit, database_limit, server_limit };
 
+std::size_t unlimited_if_zero(std::size_t count)
+{
+    return count == 0 ? std::numeric_limits<std::size_t>::max() / 4 : count;
+}
+
 template <class Key>
 std::size_t limit_in(const std::unordered_map<Key, std::size_t>& list, const Key& key)
 {
-    constexpr auto unlimited = std::numeric_limits<std::size_t>::max() / 2;
     const auto found = list.find(key);
-    return found == list.end() || found->second == 0 ? unlimited : found->second;
+    return unlimited_if_zero(found == list.end() ? 0 : found->second);
 }
 
 template <class Entry>
@@ -32,7 +36,7 @@ Entry& entry_of_worker(std::vector<Entry>& entries, int worker)
 
 slot_recall recall_of(const budget_limit& limit, int server)
 {
-    slot_recall recall{.server = server};
+    slot_recall recall{.server = server, .holder = limit.holder};
     for (std::size_t worker = 0; worker < limit.slots_by_worker.size(); ++worker) {
         if (limit.slots_by_worker[worker] > 0) recall.workers |= slot_recall::bit_of(worker);
     }
@@ -53,10 +57,19 @@ std::size_t pool_budget::limit_of_server(int server) const
 
 void pool_budget::apply_limits(const pool_accounts& pool, budget_account& to) const
 {
-    to.limits_[pool_limit]->count_max = limits_.count_max_per_pool;
-    to.limits_[user_limit]->count_max = limit_in(limits_.user_limits, pool.user_);
-    to.limits_[database_limit]->count_max = limit_in(limits_.database_limits, pool.database_);
     to.limits_[server_limit]->count_max = limit_of_server(to.server_);
+    if (!limits_.of_definitions) {
+        to.limits_[pool_limit]->count_max = limits_.count_max_per_pool;
+        to.limits_[user_limit]->count_max = limit_in(limits_.user_limits, pool.user_);
+        to.limits_[database_limit]->count_max = limit_in(limits_.database_limits, pool.database_);
+        return;
+    }
+    const auto defined = limits_.of_definitions(pool.user_, pool.database_);
+    auto& opened = pool.primary().limits_[pool_limit]->opened_reserve;
+    opened = std::min(opened, defined.reserve);
+    to.limits_[pool_limit]->count_max = unlimited_if_zero(defined.pool) + opened;
+    to.limits_[user_limit]->count_max = unlimited_if_zero(defined.user);
+    to.limits_[database_limit]->count_max = unlimited_if_zero(defined.database);
 }
 
 void pool_budget::set_limits(slot_limits limits)
@@ -84,11 +97,13 @@ void pool_budget::set_primary(int node)
     if (std::exchange(primary_, node) != node) set_limits(limits_);
 }
 
-std::shared_ptr<pool_accounts> pool_budget::add_pool(std::string user, std::string database)
+std::shared_ptr<pool_accounts> pool_budget::add_pool(std::string user, std::string database,
+                                                     link_pool* holder)
 {
     auto pool = pools_.emplace_back(std::make_shared<pool_accounts>());
     pool->user_ = std::move(user);
     pool->database_ = std::move(database);
+    pool->holder_ = holder;
     account(*pool, primary_budget);
     return pool;
 }
@@ -96,17 +111,27 @@ std::shared_ptr<pool_accounts> pool_budget::add_pool(std::string user, std::stri
 budget_account& pool_budget::account(pool_accounts& owner, int server)
 {
     if (auto* const known = owner.find(server)) return *known;
-    const auto shared = [&](limit_index index, const std::string& name) {
-        auto& limit = shared_[{server, index, name}];
-        if (!limit) limit = std::make_shared<budget_limit>();
+    const auto make_limit = [](link_pool* holder) {
+        auto limit = std::make_shared<budget_limit>();
+        limit->holder = holder;
+        return limit;
+    };
+    const auto shared = [&](limit_index index, link_pool* holder, const std::string& name) {
+        auto& limit = shared_[{server, index, holder, name}];
+        if (!limit) limit = make_limit(holder);
         return limit;
     };
     auto& made = *owner.all_.emplace_back(std::make_unique<budget_account>());
     made.server_ = server;
-    made.limits_ = {std::make_shared<budget_limit>(), shared(user_limit, owner.user_),
-                    shared(database_limit, owner.database_), shared(server_limit, {})};
-    apply_limits(owner, made);
+    made.limits_ = {limits_.of_definitions
+                        ? shared(pool_limit, owner.holder_, owner.user_ + '\0' + owner.database_)
+                        : make_limit(owner.holder_),
+                    shared(user_limit, nullptr, owner.user_),
+                    shared(database_limit, owner.holder_, owner.database_),
+                    shared(server_limit, owner.holder_, {})};
+    // Other threads may read the account from now on, but none reads count_max without the mutex.
     owner.by_server_[index_of_budget(server)] = &made;
+    apply_limits(owner, made);
     return made;
 }
 
@@ -383,17 +408,20 @@ void pool_budget::end_authentication()
     serve(std::array{unauthenticated_.get()});
 }
 
-bool pool_budget::take_reserve_slot()
+/// A defined name has one node.
+void pool_budget::set_opened_reserve(pool_accounts& owner, std::size_t count)
 {
-    if (used_reserve_count_ == reserve_slot_count) return false;
-    ++used_reserve_count_;
-    return true;
+    owner.primary().limits_[pool_limit]->opened_reserve = count;
+    apply_limits(owner, owner.primary());
+    apply_limits(owner, account(owner, 0));
 }
 
-void pool_budget::release_reserve_slot()
+void pool_budget::open_reserve(pool_accounts& owner)
 {
-    always_assert(used_reserve_count_ > 0);
-    --used_reserve_count_;
+    const auto& limit = *owner.primary().limits_[pool_limit];
+    if (!limits_.of_definitions || !limit.is_exhausted()) return;
+    set_opened_reserve(owner, limit.opened_reserve + 1);
+    serve(owner.primary());
 }
 
 std::array<const budget_limit*, 4> pool_budget::exceeded_limits(const budget_account& owner,
@@ -441,6 +469,12 @@ void pool_budget::expire_spares(clock::time_point now)
         for (const auto& each : pool->all_) {
             if (each->spare_until_ <= now) each->spare_until_.reset();
         }
+        const auto& limit = *pool->primary().limits_[pool_limit];
+        if (limit.opened_reserve == 0) continue;
+        const auto used =
+            std::max(limit.slot_count, account(*pool, 0).limits_[pool_limit]->connection_count);
+        const auto unused = limit.count_max - std::min(used, limit.count_max);
+        set_opened_reserve(*pool, limit.opened_reserve - std::min(unused, limit.opened_reserve));
     }
 }
 
@@ -459,11 +493,13 @@ slot_recall pool_budget::recall_for(const slot_request& request)
 reached_slot_limit pool_budget::bound_of(const budget_account& owner) const
 {
     using enum reached_slot_limit::kind;
+    const bool is_defined = limits_.of_definitions != nullptr;
     for (const auto& [index, what] :
          {std::pair{user_limit, user}, {database_limit, database}, {pool_limit, pool}}) {
         if (owner.limits_[index]->is_exhausted())
-            return {what, owner.limits_[index]->count_max, owner.server_};
+            return {what, owner.limits_[index]->count_max, owner.server_, is_defined};
     }
+    if (is_defined) return {pool, owner.limits_[pool_limit]->count_max, owner.server_, true};
     const auto count = owner.limits_[server_limit]->count_max;
     return {count < limits_.count_max ? node : all, count, owner.server_};
 }

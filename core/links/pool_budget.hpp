@@ -13,7 +13,8 @@ namespace pgtorii::core {
 /// Asks workers to release the idle pool slots of one server that clients are waiting for.
 struct slot_recall {
     int server = primary_budget;
-    std::uint64_t workers = 0;  ///< A bit mask.
+    std::uint64_t workers = 0;    ///< A bit mask.
+    link_pool* holder = nullptr;  ///< See budget_limit.
     /// Beyond 64 workers, several share a bit.
     static std::uint64_t bit_of(std::size_t worker) { return std::uint64_t{1} << worker % 64; }
 };
@@ -58,7 +59,8 @@ public:
     void set_primary(int node);
 
     /// The caller must keep the result while the pool has slots, requests or connections.
-    std::shared_ptr<pool_accounts> add_pool(std::string user, std::string database);
+    std::shared_ptr<pool_accounts> add_pool(std::string user, std::string database,
+                                            link_pool* holder = nullptr);
     budget_account& account(pool_accounts& owner, int server);
     void forget_unused_pools();
 
@@ -84,10 +86,9 @@ public:
     /// Records that an unauthenticated client with a pool slot has been authenticated, or is about
     /// to release the slot.
     void end_authentication();
-    /// Takes one of the reserve pool slots, which serve brief work that must not wait.
-    bool take_reserve_slot();
-    void release_reserve_slot();
-    std::size_t used_reserve_count() const { return used_reserve_count_; }
+    /// Raises the pool's exhausted limit by one, unless its reserve_pool_size is used up. It falls
+    /// again in expire_spares(), when connections have been closed.
+    void open_reserve(pool_accounts& owner);
 
     // Connections, including idle ones, are counted in the account of their node.
     /// Returns the limits that `change` more connections would exceed, narrowest first, then nulls.
@@ -121,6 +122,7 @@ private:
     static slot_queue& queue_of(const slot_request& request);
     std::size_t limit_of_server(int server) const;
     void apply_limits(const pool_accounts& pool, budget_account& to) const;
+    void set_opened_reserve(pool_accounts& owner, std::size_t count);
     void count_slot(pool_slot slot, int change);
     void count_request(const slot_request& request);
     budget_limit* blocking_limit_of(const slot_request& request);
@@ -141,8 +143,9 @@ private:
     slot_limits limits_;
     int primary_ = -1;
     std::vector<std::shared_ptr<pool_accounts>> pools_;
-    // The limits that pools share, by server, index in budget_account::limits_, and name.
-    std::map<std::tuple<int, std::size_t, std::string>, std::shared_ptr<budget_limit>> shared_;
+    // The limits that pools share, by server, index in budget_account::limits_, holder and name.
+    std::map<std::tuple<int, std::size_t, link_pool*, std::string>, std::shared_ptr<budget_limit>>
+        shared_;
     std::unique_ptr<budget_limit> unauthenticated_ = std::make_unique<budget_limit>();
     // Clients that arrived by this time precede the unauthenticated ones.
     clock::time_point unauthenticated_queue_time_{};
@@ -151,7 +154,6 @@ private:
     // The numbers of authenticated and unauthenticated waiters.
     std::array<std::size_t, 2> waiting_{};
     std::size_t slot_count_ = 0;
-    std::size_t used_reserve_count_ = 0;
     effects pending_;
 };
 

@@ -2,10 +2,19 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <unordered_map>
 
 namespace pgtorii::core {
+
+/// The limits of a defined database name and a user. Zero means no limit, and no reserve.
+struct defined_pool_limits {
+    std::size_t pool = 0;
+    std::size_t reserve = 0;
+    std::size_t user = 0;
+    std::size_t database = 0;
+};
 
 /// The limits on the pool slots and connections of each server.
 struct slot_limits {
@@ -17,6 +26,10 @@ struct slot_limits {
     std::unordered_map<std::string, std::size_t> database_limits{};
     /// The limits of individual nodes, by ID.
     std::unordered_map<int, std::size_t> node_limits{};
+    /// Set for defined names, where it replaces the limits of pools, users and databases. All pools
+    /// of a user and a name then share one pool limit.
+    std::function<defined_pool_limits(const std::string& user, const std::string& name)>
+        of_definitions{};
 };
 
 /// The limit that keeps a session waiting, and its value.
@@ -31,6 +44,7 @@ struct reached_slot_limit {
     kind what = kind::all;
     std::size_t count = 0;
     int standby = -1;  ///< The node on which the limit is reached, or negative for the primary.
+    bool is_defined = false;  ///< The limit is one of defined_pool_limits.
 };
 
 }  // namespace pgtorii::core

@@ -100,7 +100,7 @@ awaitable<> role_monitor::run()
         statuses found;
         co_await read(logins, found);
         apply(found, at);
-        if (is_template_database(login_of_directory(*settings_).database)) close();
+        if (!may_linger_ || is_template_database(login_of_directory(*settings_).database)) close();
     }
 }
 

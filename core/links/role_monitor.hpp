@@ -47,6 +47,8 @@ public:
 
     /// Closes the connection if it is in this database.
     void leave(std::string_view database);
+    /// While this is false, the connection is closed after each check.
+    void set_lingering(bool may_linger) { may_linger_ = may_linger; }
 
     void stop();
     runtime::awaitable<> join() { return tasks_.join(); }
@@ -85,6 +87,7 @@ private:
     clock::time_point next_check_at_{};
     clock::time_point reconnect_at_{};
     std::string logged_failure_;
+    bool may_linger_ = true;
     runtime::timer wake_;
     runtime::task_group tasks_;
 };

@@ -109,7 +109,9 @@ link_facts server_connection::facts() const
             .returned_at = wall_time_of(returned_at),
             .lease_count = lease_count,
             .session_count = sharer_count,
-            .last_statement = last_statement};
+            .last_statement = last_statement,
+            .host = host,
+            .is_outdated = owner_.is_outdated(*this)};
 }
 
 void server_connection::send(std::span<const std::byte> bytes)

@@ -120,7 +120,7 @@ bool server_dial::take_answer()
         fail(next.error());
     } else if (*next == runtime::encryption::none) {
         stage_ = stage::connected;
-    } else if (const auto failure = to_.connect_tls(*place_.tls, place_.host)) {
+    } else if (const auto failure = to_.connect_tls(*place_.tls, host())) {
         fail(failure);
     } else {
         stage_ = stage::encrypting;

@@ -19,6 +19,7 @@ struct server_place {
     std::vector<ha::socket_address> addresses;  ///< Tried in their order.
     std::string host;                           ///< As configured: what its certificate must name.
     runtime::tls_context_ptr tls;               ///< Null: plain text.
+    std::vector<std::string> hosts{};           ///< By address. If empty, all belong to `host`.
 };
 
 /// The way from nothing to a connection that may carry a start-up message: the addresses in their
@@ -51,6 +52,10 @@ public:
     error_code failure() const { return failure_; }
     /// The one that it is connected to.
     const ha::socket_address& address() const { return place_.addresses[next_ - 1]; }
+    const std::string& host() const
+    {
+        return place_.hosts.empty() ? place_.host : place_.hosts[next_ - 1];
+    }
 
 private:
     enum class stage : std::uint8_t { closed, connecting, asking, encrypting, connected };

@@ -2,6 +2,7 @@
 
 #include "config/auth/password_cipher.hpp"
 #include "config/auth/pool_passwd.hpp"
+#include "config/parameters/definitions.hpp"
 #include "config/text/text.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/login/ldap_check.hpp"
@@ -274,9 +275,12 @@ credential_ptr login_rules::find(std::string_view user) const
     return found == credentials.end() ? nullptr : found->second;
 }
 
-credential_ptr login_rules::find_for_servers(std::string_view user) const
+credential_ptr login_rules::find_for_servers(std::string_view user,
+                                             const config::database_definition* definition) const
 {
-    const auto found = server_credentials.find(std::string{user});
+    auto found = server_credentials.end();
+    if (definition) found = server_credentials.find(fmt::format("{}/{}", definition->name, user));
+    if (found == server_credentials.end()) found = server_credentials.find(std::string{user});
     return found == server_credentials.end() ? find(user) : found->second;
 }
 
@@ -334,7 +338,11 @@ void apply_password_changes(
         for (const auto& [user, earlier] : running.*entries) {
             const auto found = (next.*entries).find(user);
             const auto later = found == (next.*entries).end() ? nullptr : found->second;
-            if (later != earlier && !(later && later->replace(*earlier))) retire(*earlier, user);
+            if (later == earlier || (later && later->replace(*earlier))) continue;
+            retire(*earlier, user);
+            // The entry may be for "definition/user", and either name may contain a slash.
+            for (auto at = user.find('/'); at != user.npos; at = user.find('/', at + 1))
+                retire(*earlier, std::string_view{user}.substr(at + 1));
         }
     }
 }

@@ -48,8 +48,10 @@ struct login_rules {
 
     /// Null: pool_passwd has none for this user.
     credential_ptr find(std::string_view user) const;
-    /// For server_user_list: the entry that is for servers only, else the usual one.
-    credential_ptr find_for_servers(std::string_view user) const;
+    /// For a user that pgtorii chooses: the entry that is for servers only, else the usual one. One
+    /// for "definition/user" comes first.
+    credential_ptr find_for_servers(std::string_view user,
+                                    const config::database_definition* definition = nullptr) const;
 };
 
 using login_rules_ptr = std::shared_ptr<const login_rules>;

@@ -75,19 +75,42 @@ void user_directory::on_view(const ha::cluster_view_ptr& view)
 
 void user_directory::leave(std::string_view database)
 {
-    if (channel_ && login_of_directory(*settings_).database == database) close_channel();
+    if (channel_ && login().database == database) close_channel();
 }
 
-void user_directory::ask(std::string user, bool wants_password, listener told,
+void user_directory::forget()
+{
+    known_.clear();
+    close_channel();
+}
+
+void user_directory::set_lingering(bool may_linger)
+{
+    may_linger_ = may_linger;
+    if (!may_linger && !is_looking_up_) close_channel();
+}
+
+ha::check_login user_directory::login() const
+{
+    auto as = login_of_directory(*settings_);
+    if (!database_.empty()) as.database = database_;
+    as.allows_password_command = !settings_->definition;
+    return as;
+}
+
+void user_directory::ask(std::string user, std::string database, bool wants_password, listener told,
                          std::function<bool()> is_wanted)
 {
-    boost::asio::post(control_, [this, user = std::move(user), wants_password,
-                                 who = asker{std::move(told), std::move(is_wanted)}]() mutable {
-        take_question(std::move(user), wants_password, std::move(who));
-    });
+    boost::asio::post(control_,
+                      [this, about = subject{std::move(user), std::move(database)}, wants_password,
+                       who = asker{std::move(told), std::move(is_wanted)}]() mutable {
+                          if (!settings_->definition || !settings_->auth_dbname.empty())
+                              about.database.clear();
+                          take_question(std::move(about), wants_password, std::move(who));
+                      });
 }
 
-user_facts_ptr user_directory::cached(const std::string& user) const
+user_facts_ptr user_directory::cached(const subject& user) const
 {
     const auto found = known_.find(user);
     const bool is_valid = found != known_.end() &&
@@ -95,7 +118,7 @@ user_facts_ptr user_directory::cached(const std::string& user) const
     return is_valid ? found->second.facts : nullptr;
 }
 
-void user_directory::take_question(std::string user, bool wants_password, asker who)
+void user_directory::take_question(subject user, bool wants_password, asker who)
 {
     const auto known = cached(user);
     if (known && (!wants_password || is_stalled_)) return who.told(known);
@@ -106,14 +129,14 @@ void user_directory::take_question(std::string user, bool wants_password, asker 
     wake_.cancel();
 }
 
-void user_directory::answer_from_cache(const std::string& user, std::vector<asker>& askers) const
+void user_directory::answer_from_cache(const subject& user, std::vector<asker>& askers) const
 {
     if (const auto known = cached(user)) {
         for (const auto& who : std::exchange(askers, {})) who.told(known);
     }
 }
 
-void user_directory::on_stall(const std::string& user)
+void user_directory::on_stall(const subject& user)
 {
     is_stalled_ = true;
     answer_from_cache(user, served_);
@@ -134,7 +157,8 @@ awaitable<> user_directory::serve()
         if (!questions_[1 - turn].empty()) turn = 1 - turn;
         auto& queue = questions_[turn];
         if (queue.empty()) {
-            wake_.expires_after(idle_limit);
+            if (!may_linger_) close_channel();
+            wake_.expires_at(channel_ ? clock::now() + idle_limit : clock::time_point::max());
             const auto woken = co_await wake_.async_wait(tuple_token);
             if (!std::get<0>(woken)) close_channel();
             continue;
@@ -150,6 +174,7 @@ awaitable<> user_directory::serve()
             // The timer may have expired just as its lookup ended.
             if (!canceled && stall_.expiry() <= clock::now()) on_stall(user);
         });
+        if (std::exchange(database_, user.database) != user.database) close_channel();
         is_looking_up_ = true;
         const auto facts = co_await look_up(user);
         is_looking_up_ = false;
@@ -161,7 +186,7 @@ awaitable<> user_directory::serve()
 }
 
 /// Again on a new connection when one is lost meanwhile, perhaps with its server.
-awaitable<user_facts_ptr> user_directory::look_up(const std::string& user)
+awaitable<user_facts_ptr> user_directory::look_up(const subject& user)
 {
     constexpr int try_count_max = 3;
     const auto known = cached(user);
@@ -184,7 +209,7 @@ awaitable<user_facts_ptr> user_directory::look_up(const std::string& user)
     co_return facts;
 }
 
-awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::string& user)
+awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject& user)
 {
     const auto with = channel_;
     auto& talk = with->talk();
@@ -193,7 +218,7 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::str
         return fmt::format("Server {}: {}", with->node(), talk.refusal());
     };
     if (!settings_->auth_query.empty()) {
-        talk.ask_secret(settings_->auth_query, user);
+        talk.ask_secret(settings_->auth_query, user.user);
         if (!co_await converse(with)) co_return nullptr;
         if (talk.is_refused()) {
             facts->is_whole = false;
@@ -213,7 +238,7 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::str
         co_return facts;
     }
     facts->roles_read_at = clock::now();
-    talk.ask_roles(user);
+    talk.ask_roles(user.user);
     if (!co_await converse(with)) co_return nullptr;
     facts->knows_roles = !talk.is_refused();
     if (talk.is_refused())
@@ -227,7 +252,7 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::str
 std::vector<int> user_directory::servers_to_ask() const
 {
     std::vector<int> found;
-    if (!view_) return found;
+    if (!view_ || (settings_->definition && settings_->auth_user.empty())) return found;
     const int chosen = settings_->auth_query_node;
     if (chosen >= 0) return {chosen};
     const bool has_others = settings_->backend_clustering_mode != config::clustering_mode::raw;
@@ -256,9 +281,22 @@ awaitable<bool> user_directory::open_channel()
 
 awaitable<bool> user_directory::open_channel_to(int node)
 {
+    auto target = view_->at(node);
+    if (target.hosts.empty()) co_return co_await open_channel_to(std::move(target));
+    // Each host has its own name for TLS.
+    for (auto& host : std::exchange(target.hosts, {})) {
+        target.hostname = std::move(host.name);
+        target.addresses = std::move(host.addresses);
+        if (co_await open_channel_to(target)) co_return true;
+        if (tasks_.is_stopped() || !view_->is_current(node, target.generation)) break;
+    }
+    co_return false;
+}
+
+awaitable<bool> user_directory::open_channel_to(ha::node_view node)
+{
     const auto made =
-        std::make_shared<lookup_connection>(control_.get_executor(), login_of_directory(*settings_),
-                                            view_->nodes[static_cast<std::size_t>(node)]);
+        std::make_shared<lookup_connection>(control_.get_executor(), login(), std::move(node));
     channel_ = made;
     if (co_await made->connect(tls_)) {
         const bool is_open = co_await converse(made);
@@ -288,7 +326,7 @@ void user_directory::close_channel()
 }
 
 /// What has been derived for a secret stays as long as the secret does.
-void user_directory::remember(const std::string& user, const std::shared_ptr<user_facts>& facts)
+void user_directory::remember(const subject& user, const std::shared_ptr<user_facts>& facts)
 {
     if (known_.size() >= known_count_max) {
         // First those who don't exist: anybody can invent them.
@@ -304,7 +342,7 @@ void user_directory::remember(const std::string& user, const std::shared_ptr<use
     if (is_same) {
         facts->credential = old->credential;
     } else {
-        retire_(*old->credential, user);
+        retire_(*old->credential, user.user);
     }
 }
 

@@ -14,11 +14,11 @@
 #include <array>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -66,8 +66,14 @@ public:
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
 
     /// `told` is called once, on the control thread; null: nobody could be asked. A question whose
-    /// askers have all gone (`is_wanted`, called on that thread) is dropped. Any thread.
-    void ask(std::string user, bool wants_password, listener told, std::function<bool()> is_wanted);
+    /// askers have all gone (`is_wanted`, called on that thread) is dropped. `database` is the
+    /// client's, which matters for a defined name without auth_dbname. Any thread.
+    void ask(std::string user, std::string database, bool wants_password, listener told,
+             std::function<bool()> is_wanted);
+    /// Forgets all users, because other servers are asked from now on.
+    void forget();
+    /// While this is false, the connection is closed after each lookup.
+    void set_lingering(bool may_linger);
 
     /// Closes the connection if it is in this database.
     void leave(std::string_view database);
@@ -79,6 +85,11 @@ public:
     runtime::awaitable<void> join() { return tasks_.join(); }
 
 private:
+    struct subject {
+        std::string user;
+        std::string database;  // where the lookup runs; empty if the settings say that
+        auto operator<=>(const subject&) const = default;
+    };
     struct known_user {
         user_facts_ptr facts;
         clock::time_point asked_at{};
@@ -94,20 +105,22 @@ private:
         listener told;
         std::function<bool()> is_wanted;
     };
-    void take_question(std::string user, bool wants_password, asker who);
-    user_facts_ptr cached(const std::string& user) const;
-    void answer_from_cache(const std::string& user, std::vector<asker>& askers) const;
-    void on_stall(const std::string& user);
+    void take_question(subject user, bool wants_password, asker who);
+    user_facts_ptr cached(const subject& user) const;
+    void answer_from_cache(const subject& user, std::vector<asker>& askers) const;
+    void on_stall(const subject& user);
     runtime::awaitable<> serve();
     using channel_ptr = std::shared_ptr<lookup_connection>;
 
-    runtime::awaitable<user_facts_ptr> look_up(const std::string& user);
-    runtime::awaitable<std::shared_ptr<user_facts>> ask_server(const std::string& user);
+    runtime::awaitable<user_facts_ptr> look_up(const subject& user);
+    runtime::awaitable<std::shared_ptr<user_facts>> ask_server(const subject& user);
     runtime::awaitable<bool> open_channel();
     runtime::awaitable<bool> open_channel_to(int node);
+    runtime::awaitable<bool> open_channel_to(ha::node_view node);
     runtime::awaitable<bool> converse(channel_ptr with);
+    ha::check_login login() const;
     void close_channel();
-    void remember(const std::string& user, const std::shared_ptr<user_facts>& facts);
+    void remember(const subject& user, const std::shared_ptr<user_facts>& facts);
 
     boost::asio::io_context& control_;
     std::shared_ptr<const config::settings> settings_;
@@ -115,11 +128,13 @@ private:
     retirement retire_;
     runtime::tls_context_ptr tls_;
     ha::cluster_view_ptr view_;
-    std::unordered_map<std::string, known_user> known_;
-    std::unordered_map<std::string, std::vector<asker>> waiting_;
+    std::map<subject, known_user> known_;
+    std::map<subject, std::vector<asker>> waiting_;
     /// Users with and without a known password take turns: anybody can invent names.
-    std::array<std::deque<std::string>, 2> questions_;
+    std::array<std::deque<subject>, 2> questions_;
     std::vector<asker> served_;  // by the running lookup
+    std::string database_;       // see subject; of the connection and of the running lookup
+    bool may_linger_ = true;
     bool is_stalled_ = false;
     bool is_looking_up_ = false;
     bool is_channel_outdated_ = false;  // by a reload during the running lookup

@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
@@ -72,7 +73,8 @@ void listening_connection::start()
 
 void listening_connection::add(const subscription_ptr& added, int node)
 {
-    if (node != node_) return added->lose();
+    // The session may still be on the servers of an earlier definition.
+    if (node != node_ || added->login->edition != home_.edition) return added->lose();
     table_.add(added);
     events_.raise(listening_event);
 }
@@ -93,6 +95,12 @@ void listening_connection::drain()
     if (phase_ != phase::listening) return;
     phase_ = phase::must_drain;
     home_.loop.arm(timeout_, listening_step_limit);
+    events_.raise(listening_event);
+}
+
+void listening_connection::close()
+{
+    is_closing_ = true;
     events_.raise(listening_event);
 }
 
@@ -129,6 +137,11 @@ task<> listening_connection::run()
 task<bool> listening_connection::connect()
 {
     home_.loop.arm(timeout_, listening_step_limit);
+    const auto is_current = [this](const auto& each) {
+        return each.second->login->edition == home_.edition;
+    };
+    if (!std::ranges::all_of(table_.subscriptions(), is_current))
+        co_return fail("The database has moved.");
     std::set<std::pair<std::string, credential_ptr>> tried;
     for (;;) {
         std::shared_ptr<const pool> next;
@@ -171,6 +184,7 @@ task<bool> listening_connection::serve()
 {
     for (;;) {
         if (table_.subscriptions().empty()) co_return false;
+        if (is_closing_) co_return fail("The database was paused or has moved.");
         if (link_ && !exchange_messages()) link_.reset();
         const int primary = home_.view->primary;
         const bool is_replaced = primary >= 0 && primary != node_;

@@ -27,6 +27,8 @@ public:
     void on_view_changed();
     /// Reads all notifications committed so far, and then follows the next primary.
     void drain();
+    /// Ends the connection, whose subscriptions are lost.
+    void close();
 
     /// Returns true while a switchover must wait for this connection.
     bool is_busy() const;
@@ -58,6 +60,7 @@ private:
     std::unique_ptr<server_connection> link_;
     bool is_query_running_ = false;
     bool has_seen_open_server_ = false;
+    bool is_closing_ = false;
     std::string failure_;
     runtime::task<> root_;
 };

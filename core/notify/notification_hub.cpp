@@ -14,7 +14,7 @@ notification_hub::notification_hub(const link_home& host, runtime::side_threads&
 void notification_hub::subscribe(subscription_ptr added, int node)
 {
     home_.loop.post([this, added = std::move(added), node] {
-        auto& connection = connections_[added->login->database];
+        auto& connection = connections_[added->login->name];
         if (connection && !connection->is_done()) return connection->add(added, node);
         copy_host_settings();
         is_in_use_ = true;
@@ -27,7 +27,7 @@ void notification_hub::subscribe(subscription_ptr added, int node)
 void notification_hub::unsubscribe(subscription_ptr removed)
 {
     home_.loop.post([this, removed = std::move(removed)] {
-        const auto found = connections_.find(removed->login->database);
+        const auto found = connections_.find(removed->login->name);
         if (found != connections_.end()) found->second->remove(*removed);
     });
 }
@@ -39,6 +39,15 @@ void notification_hub::publish(ha::cluster_view_ptr view)
         copy_host_settings();
         for (const auto& [database, each] : connections_) each->on_view_changed();
         review_connections();
+    });
+}
+
+void notification_hub::close(std::string name)
+{
+    home_.loop.post([this, name = std::move(name)] {
+        for (const auto& [database, each] : connections_) {
+            if (name.empty() || database == name) each->close();
+        }
     });
 }
 
@@ -61,6 +70,7 @@ void notification_hub::copy_host_settings()
 {
     home_.settings = host_.settings;
     home_.tls = host_.tls;
+    home_.edition = host_.edition;
     home_.passwords = host_.passwords;
 }
 

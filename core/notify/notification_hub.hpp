@@ -23,6 +23,9 @@ public:
     bool is_in_use() const { return is_in_use_; }
 
     void publish(ha::cluster_view_ptr view);
+    /// Closes the connection of the pools with this name, or all if it is empty. The subscriptions
+    /// are lost.
+    void close(std::string name);
     /// Prepares for a switchover. Call it when the last transaction on the old primary has ended.
     void drain();
     /// Calls `done` on the hub's worker once no connection is still reading from the old primary or

@@ -3,6 +3,7 @@
 #include "config/load/load.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/cluster/cluster_operations.hpp"
+#include "core/cluster/database_operations.hpp"
 #include "core/options/command_line.hpp"
 #include "core/reload/reload_result.hpp"
 #include "core/runtime/control/executor.hpp"
@@ -26,8 +27,9 @@ public:
 
     virtual ~operations() = default;
 
-    /// Returns null in a witness, which serves PCP but neither REST nor the console.
+    /// These two return null in a witness, which serves PCP but neither REST nor the console.
     virtual cluster_operations* cluster() const = 0;
+    virtual database_operations* databases() const = 0;
     virtual const settings_ptr& settings() const = 0;
     /// The certificates and keys of the last reload.
     virtual const runtime::tls_contexts& tls() const = 0;

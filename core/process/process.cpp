@@ -114,7 +114,7 @@ void process::stop(stop_mode mode)
 {
     const bool is_first = !shutdown_.mode;
     if (is_first) notify_service_manager("STOPPING=1");
-    if (is_first && proxy_) proxy_->cluster().resume_all();  // The console cannot do so any more.
+    if (is_first && proxy_) proxy_->clusters().resume_all();  // The console cannot do so any more.
     if (mode > shutdown_.mode) shutdown_ = {mode, clock::now()};
     if (handover()) handover()->update();
     if (watchdog_ && mode == stop_mode::immediate) watchdog_->stop_alone();

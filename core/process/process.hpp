@@ -38,6 +38,10 @@ public:
     bool is_held_up() const { return proxy_ && proxy_->is_held_up(); }
 
     cluster_operations* cluster() const override { return proxy_ ? &proxy_->cluster() : nullptr; }
+    database_operations* databases() const override
+    {
+        return proxy_ ? &proxy_->clusters() : nullptr;
+    }
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
     ha::watchdog_report watchdog() const override { return watchdog_report_.get(); }

@@ -1,5 +1,6 @@
 #include "core/process/proxy.hpp"
 
+#include "config/parameters/database_names.hpp"
 #include "core/base/counted.hpp"
 #include "core/handover/abandoned_connections.hpp"
 #include "core/handover/address_clients.hpp"
@@ -122,7 +123,7 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
     // Each thread has an epoll set, an eventfd and a timerfd.
     const auto of_workers = static_cast<std::size_t>(services_.worker_count) * 3;
     services_.descriptor_count_max -= std::min(of_workers, services_.descriptor_count_max / 2);
-    cluster_ = std::make_unique<core::cluster>(
+    clusters_ = std::make_unique<cluster_set>(
         core::cluster::process_parts{
             .control = process.control,
             .tasks = process.tasks,
@@ -130,6 +131,7 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
             .watchdog = process.watchdog,
             .synchronize_workers = [this] { return synchronize_workers(); }},
         given.status, process.settings, process.login, process.tls, given.discards_status);
+    services_.open_cluster = std::bind_front(&cluster_set::open, clusters_.get());
     if (process.watchdog) {
         handover_ = std::make_unique<leader_handover>(
             process.control.get_executor(),
@@ -140,7 +142,7 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
                 .listeners = sockets_.all,
                 .stopping = process.shutdown.mode,
                 .availability = [this] { return availability(); },
-                .is_failing_over = [this] { return cluster_->is_failing_over(); },
+                .is_failing_over = [this] { return cluster().is_failing_over(); },
                 .count_sessions = std::bind_front(&proxy::count_sessions, this)});
     }
     derive_ahead(process.login, calculations_);
@@ -148,15 +150,25 @@ proxy::proxy(const process_context& process, client_sockets sockets, const optio
         auto made = std::make_unique<worker_parts>(pool_.at(i));
         made->home = std::make_unique<worker_context>(made->loop, services_, process.settings,
                                                       process.login, process.tls);
-        made->cluster = cluster_->make_context(*made->home);
-        made->cluster->passwords = passwords_.get();
+        cluster().add_context(*made->home).passwords = passwords_.get();
         homes_.push_back(made->home.get());
         workers_.push_back(std::move(made));
     }
     acceptor_ = std::make_unique<client_acceptor>(*homes_.front(), homes_, sockets_.all);
 }
 
-proxy::~proxy() = default;
+proxy::~proxy()
+{
+    destroy_sessions();
+}
+
+/// Sessions that were cut short give back what they hold, while pool and registry are there.
+void proxy::destroy_sessions()
+{
+    acceptor_.reset();
+    for (auto& each : workers_) each->home.reset();
+    clusters_->destroy_contexts();
+}
 
 std::vector<std::string> proxy::unresolved_peers() const
 {
@@ -186,14 +198,15 @@ void proxy::start_workers()
 
 void proxy::start_serving()
 {
-    cluster_->start();
+    cluster().start();
     if (process_.watchdog) {
         process_.admin_tasks.spawn([this] {
             return release_abandoned_connections({.home = process_.control.get_executor(),
                                                   .settings = process_.settings,
                                                   .tls = process_.tls,
                                                   .report = process_.watchdog_report,
-                                                  .cluster = *cluster_});
+                                                  .cluster = cluster(),
+                                                  .databases = *clusters_});
         });
     }
     process_.tasks.spawn([this] { return finish_startup(); });
@@ -219,8 +232,8 @@ void proxy::start_cancel_forwarding()
 awaitable<> proxy::finish_startup()
 {
     const auto limit = clock::now() + first_check_limit;
-    while (clock::now() < limit) {
-        if (const auto seen = cluster_->evidence(); seen.is_complete || seen.primary >= 0) break;
+    while (clock::now() < limit && !config::has_only_definitions(settings())) {
+        if (const auto seen = cluster().evidence(); seen.is_complete || seen.primary >= 0) break;
         co_await pause(fast_poll_period);
     }
     is_starting_ = false;
@@ -231,10 +244,10 @@ awaitable<> proxy::sweep()
 {
     runtime::timer timer{process_.control.get_executor()};
     for (;;) {
-        timer.expires_after(core::cluster::sweep_period);
+        timer.expires_after(cluster_pools::sweep_period);
         const auto [stopped] = co_await timer.async_wait(tuple_token);
         if (stopped) co_return;
-        cluster_->sweep(clock::now());
+        clusters_->sweep(clock::now());
     }
 }
 
@@ -257,12 +270,13 @@ awaitable<ha::outcome> proxy::reconfigure(const config::settings& next,
                                           const std::function<void()>& commit)
 {
     const bool needs_new_connections = has_server_tls_changed(settings(), next);
-    if (const auto refused = co_await cluster_->drain_removed_nodes(next, commit))
+    if (const auto refused = co_await cluster().drain_removed_nodes(next, commit))
         co_return refused;
+    co_await clusters_->update_defined();
     co_await synchronize_workers();
     if (needs_new_connections) {
         // By now, no worker opens connections with the old settings.
-        cluster_->renew_connections();
+        clusters_->reconnect({});
         co_await synchronize_workers();
     }
     co_return std::nullopt;
@@ -272,15 +286,14 @@ void proxy::publish_configuration()
 {
     derive_ahead(process_.login, calculations_);
     passwords_->reconfigure(settings());
-    cluster_->use_tls(process_.tls);
-    cluster_->reconfigure(process_.settings, process_.login);
+    clusters_->reconfigure();
     forwarder_->configure(process_.settings, process_.tls.peers);
     on_each_worker([next = process_.settings, login = process_.login,
                     tls = process_.tls](worker_context& home) {
         home.publish(tls);
-        for (auto* const each : home.clusters) each->publish(tls);
+        home.clusters.front()->publish(tls);
         home.publish(next, login);
-        for (auto* const each : home.clusters) each->publish(next);
+        home.clusters.front()->publish(next);
     });
 }
 
@@ -302,24 +315,19 @@ awaitable<> proxy::stop_serving()
 awaitable<> proxy::stop_failover()
 {
     if (handover_) co_await handover_->stop();
-    co_await cluster_->stop_failover();
+    co_await cluster().stop_failover();
 }
 
 awaitable<> proxy::stop_monitoring()
 {
-    co_await cluster_->stop_monitoring();
+    co_await clusters_->stop_monitoring();
     passwords_->stop();
 }
 
 void proxy::join_workers()
 {
     pool_.join();
-    acceptor_.reset();
-    // Sessions that were cut short give back what they hold, while pool and registry are there.
-    for (auto& each : workers_) {
-        each->home.reset();
-        each->cluster.reset();
-    }
+    destroy_sessions();
     sockets_.all.clear();
 }
 
@@ -345,7 +353,7 @@ awaitable<> proxy::close_unneeded_listeners()
 /// Lets a failover and its scripts end, unless the shutdown is not to wait for anything.
 awaitable<> proxy::finish_failover()
 {
-    while (cluster_->is_failing_over() && shutdown_mode() < stop_mode::fast &&
+    while (cluster().is_failing_over() && shutdown_mode() < stop_mode::fast &&
            settings().shutdown_timeout.count() > 0) {
         if (!failover_wait_end_) {
             failover_wait_end_ = clock::now() + failover_wait_limit;

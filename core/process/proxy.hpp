@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/cluster/cluster.hpp"
+#include "core/cluster/cluster_set.hpp"
 #include "core/handover/leader_handover.hpp"
 #include "core/links/cancel_registry.hpp"
 #include "core/listen/client_acceptor.hpp"
@@ -45,7 +45,8 @@ public:
     ~proxy();
 
     void serve_console_by(console answer) { console_ = std::move(answer); }
-    core::cluster& cluster() const { return *cluster_; }
+    cluster_set& clusters() const { return *clusters_; }
+    core::cluster& cluster() const { return clusters_->managed(); }
     /// Null if use_watchdog is off.
     leader_handover* handover() const { return handover_.get(); }
     std::vector<std::string> unresolved_peers() const;
@@ -84,14 +85,14 @@ private:
     struct worker_parts {
         explicit worker_parts(runtime::worker& worker) : loop(worker) {}
         runtime::worker& loop;
-        // These are made and destroyed on the control thread while the loop does not run.
-        std::unique_ptr<cluster_context> cluster;
+        // It is made and destroyed on the control thread while the loop does not run.
         std::unique_ptr<worker_context> home;
     };
 
     const config::settings& settings() const { return *process_.settings; }
     stop_mode shutdown_mode() const { return *process_.shutdown.mode; }
     void start_cancel_forwarding();
+    void destroy_sessions();
     runtime::awaitable<> finish_startup();
     runtime::awaitable<> sweep();
     void post_to_console(console_request asked, std::function<void(std::string)> deliver);
@@ -122,7 +123,7 @@ private:
     process_services services_;
     client_sockets sockets_;
     std::unique_ptr<leader_handover> handover_;
-    std::unique_ptr<core::cluster> cluster_;  // outlives the workers, which hold its connections
+    std::unique_ptr<cluster_set> clusters_;  // outlives the workers, which hold its connections
     std::unique_ptr<cancel_forwarder> forwarder_;
     std::vector<worker_context*> homes_;  // of the workers
     runtime::worker_pool pool_;

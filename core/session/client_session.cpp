@@ -1,5 +1,6 @@
 #include "core/session/client_session.hpp"
 
+#include "config/parameters/database_names.hpp"
 #include "core/session/checkout/check_out.hpp"
 #include "core/session/finish/finish.hpp"
 #include "core/session/parts/session_state.hpp"
@@ -288,7 +289,8 @@ std::optional<session_process> client_session::as_process() const
                             .role = std::string{client.user()},
                             .backend_pids = {},
                             .is_canceling =
-                                client.wants_cancel && !session_.idle_time.is_counting()};
+                                client.wants_cancel && !session_.idle_time.is_counting(),
+                            .servers_id = client.cluster().servers_id()};
     for (const auto& server : session_.checkout.connections) {
         process.backend_pids[server->node()] = server->backend_pid;
         if (!server->ledger.is_idle() && session_.has_work() &&
@@ -313,6 +315,50 @@ bool client_session::is_busy_since(clock::time_point then) const
         return false;
     const auto facts = describe();
     return client.worker.loop.now() - std::max(facts.transaction_time, facts.state_time) <= then;
+}
+
+bool client_session::uses_database(std::string_view database) const
+{
+    const auto& client = session_.client;
+    return client.pool &&
+           (database.empty() ? !client.wants_console() : client.pool->name == database);
+}
+
+void client_session::check_definition()
+{
+    auto& client = session_.client;
+    if (!client.pool || client.wants_console()) return;
+    const auto now = config::definition_of(*client.worker.settings, client.login_database());
+    const auto* const own = client.login ? client.login->definition.get() : nullptr;
+    if (now && own ? now->name == own->name && now->user == own->user : !now && !own) return;
+    client.explain_end("The definition of the database has changed. Reconnect to use the new one.");
+    // A request that waits must not reach the servers of the old definition.
+    const bool is_unsent = session_.checkout.connections.empty() || !client.is_served;
+    client.note(is_unsent ? event_end : event_finish);
+    wake(is_unsent ? event_end : event_finish);
+}
+
+void client_session::check_timeouts()
+{
+    auto& client = session_.client;
+    const auto query_limit = client.settings->query_timeout;
+    const auto transaction_limit = client.settings->transaction_timeout;
+    if ((query_limit.count() == 0 && transaction_limit.count() == 0) || !client.is_served ||
+        client.is_ending || !session_.has_work())
+        return;
+    const auto facts = describe();
+    // The wait for a connection does not count.
+    if (query_limit.count() > 0 && facts.statement_node >= 0 &&
+        std::min(facts.state_time, facts.hold_time) >= query_limit)
+        client.explain_end("The query timeout (query_timeout) has expired.");
+    else if (transaction_limit.count() > 0 && facts.transaction_time >= transaction_limit)
+        client.explain_end("The transaction timeout (transaction_timeout) has expired.");
+    else
+        return;
+    client.write_log(
+        config::message_level::log,
+        {.message = "terminating connection due to timeout", .detail = client.end_reason()});
+    wake(event_end | event_stop);
 }
 
 void client_session::lock_out(const lockout_order& order)
@@ -402,6 +448,7 @@ session_facts facts_of(const session_state& session)
         facts.statement = unanswered_text(session.work());
         facts.statement_node = session.work().progress.node();
     }
+    facts.is_defined = session.client.is_defined();
     report_pinning(session, facts);
     report_pool_use(session, facts);
     return facts;

@@ -41,10 +41,9 @@ public:
     {
         return session_.client.is_in(cluster);
     }
-    bool uses_database(std::string_view database) const override
-    {
-        return session_.client.database() == database;
-    }
+    bool uses_database(std::string_view database) const override;
+    void check_definition() override;
+    void check_timeouts() override;
     void lock_out(const lockout_order& order) override;
     void make_room(bool is_told) override;
 

@@ -198,8 +198,10 @@ void current_request::send()
 /// The stopwatch counts the route, and measures the time on the server.
 void current_request::start_relay()
 {
-    result_.stopwatch.emplace(session_.worker().figures, relay_.server->node(),
-                              result_.route.choice, session_.now());
+    const int node =
+        session_.client.is_defined() ? worker_stats::defined_node : relay_.server->node();
+    result_.stopwatch.emplace(session_.worker().figures, node, result_.route.choice,
+                              session_.now());
     relay_.now = relay_state::status::running;
 }
 

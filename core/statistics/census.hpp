@@ -26,6 +26,8 @@ struct link_facts {
     std::uint64_t lease_count = 0;    ///< So many times a session has taken it.
     std::uint64_t session_count = 0;  ///< So many sessions have used it, the present one included.
     std::string last_statement{};     ///< Of the session that holds it.
+    std::string host{};               ///< Set for a defined name: the host that it leads to.
+    bool is_outdated = false;         ///< It is closed when it is released.
 };
 
 /// What a session is doing.
@@ -87,6 +89,11 @@ struct session_facts {
     clock::duration state_time{};        ///< Since `activity` or the current request began.
     clock::duration hold_time{};         ///< Since it checked out the oldest of its connections.
     clock::duration transaction_time{};  ///< Zero outside a transaction block.
+    /// `login_database` has its own servers, so the node IDs are not those of the managed cluster.
+    bool is_defined = false;
+
+    /// Returns the database as pool_origin::name has it.
+    const std::string& pool_name() const { return is_defined ? login_database : database; }
 };
 
 /// Orders sessions for an administrator whose pool is full: the holders that are idle in a
@@ -109,8 +116,9 @@ inline constexpr std::size_t kept_statement_bytes = 1024;
 /// What SHOW tells of a connection that no session holds.
 struct parked_link_facts {
     std::string user;
-    std::string database;
+    std::string database;  ///< The pool's name.
     link_facts link;
+    bool is_defined = false;  ///< The name has its own servers.
 };
 
 /// How many connections to servers there are, and how many sessions wait for one.

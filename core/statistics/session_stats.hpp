@@ -44,12 +44,14 @@ inline constexpr std::array proxy_result_names{"proxied", "local", "missing", "i
 
 /// The statistics of one worker's sessions. Only that worker writes them; any thread may read.
 struct alignas(64) worker_stats {
+    /// Stands for the servers of all defined names.
+    static constexpr int defined_node = node_counters::node_count_max;
+
     activity_counters sessions;     ///< Only sessions that have not logged in; see pool_stats.
     duration_histogram slot_waits;  ///< How long sessions have waited for a pool slot.
     /// The durations of requests on the servers, by node and routing::target.
-    std::array<std::array<duration_histogram, 2>, node_counters::node_count_max> request_times;
-    std::array<relaxed_counter, node_counters::node_count_max>
-        busy;  ///< Requests in progress, by node.
+    std::array<std::array<duration_histogram, 2>, defined_node + 1> request_times;
+    std::array<relaxed_counter, defined_node + 1> busy;  ///< Requests in progress, by node.
     /// Requests by routing::reason. The size assumes that local_command is the last reason.
     std::array<relaxed_counter, static_cast<std::size_t>(routing::reason::local_command) + 1>
         reasons;

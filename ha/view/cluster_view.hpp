@@ -44,6 +44,13 @@ struct socket_address {
     friend bool operator==(const socket_address&, const socket_address&) = default;
 };
 
+/// A host of a defined database name.
+struct resolved_host {
+    std::string name;
+    std::vector<socket_address> addresses;
+    friend bool operator==(const resolved_host&, const resolved_host&) = default;
+};
+
 /// One server as the control plane last saw it.
 struct node_view {
     int id = 0;
@@ -105,6 +112,9 @@ struct node_view {
     // For identity_check. Zero if unknown, and for a configured node.
     double start_time = 0;  ///< In seconds since 1970.
     std::uint64_t system_identifier = 0;
+    /// For a defined database name, whose one node stands for all its hosts. `addresses` has
+    /// theirs.
+    std::vector<resolved_host> hosts{};
 
     /// The name that verify-full requires in the server's certificate.
     const std::string& certificate_name() const { return ssl_name.empty() ? hostname : ssl_name; }

@@ -616,7 +616,10 @@ task<server_connection*> move_to_next_primary(session_state& session)
         co_return nullptr;
     }
     auto& reads = session.work().reads;
-    if (!reads.may_continue_in(session.cluster().view->loss_count)) {
+    // Nobody watches the servers of a defined name, so any new connection may lead to another one.
+    const auto loss_count =
+        session.cluster().view->loss_count + (session.client.is_defined() ? 1 : 0);
+    if (!reads.may_continue_in(loss_count)) {
         auto error = rolled_back_error(reads.lost_node() >= 0 ? reads.lost_node()
                                                               : session.work().progress.node());
         error.detail += " It may have read commits that the new primary lacks.";

@@ -40,10 +40,11 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const checko
                            statement.kind == statement_kind::pgpool_reset;
     if (is_change && !client.changed) client.changed = std::make_unique<own_settings>();
     config::session_changes none;
+    const auto configured = client.configured_settings();
     const local_commands::question request{
         .statement = statement,
         .settings = *client.settings,
-        .configured = *worker.settings,
+        .configured = *configured,
         .changes = client.changed ? client.changed->changes : none,
         .view = client.cluster().view,
         .balanced_node = checkout.balanced_node,
@@ -59,7 +60,7 @@ std::optional<protocol::pg_error> run_admin_command(client& client, const checko
     if (client.changed->changes.empty()) {
         client.changed.reset();
     } else if (!refused) {
-        client.changed->refresh(worker.settings, true);
+        client.changed->refresh(configured, true);
     }
     client.refresh_settings();  // new idle limits apply at once
     return refused;
@@ -114,6 +115,10 @@ task<command_error> collect_for_command(session_state& session, census& snapshot
                 .parked = session.cluster().links.parked_links(),
                 .link_count_max = session.cluster().links.link_count_max(),
                 .queries = collector->collect_queries()};
+    std::erase_if(snapshot.sessions, [&client](const session_facts& each) {
+        return each.is_defined != client.is_defined() ||
+               (each.is_defined && each.login_database != client.login_database());
+    });
     co_return std::nullopt;
 }
 

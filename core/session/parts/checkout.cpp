@@ -1,11 +1,14 @@
 #include "core/session/parts/checkout.hpp"
 
+#include "config/parameters/database_names.hpp"
 #include "core/links/link_opener.hpp"
+#include "core/login/startup_rules.hpp"
 #include "core/session/worker/cluster_context.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/startup.hpp"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 namespace pgtorii::core {
@@ -103,6 +106,7 @@ task<std::unique_ptr<server_connection>> checkout::make_connection(int node)
     const auto limit = client_.settings->query_wait_timeout;
     const auto until = limit.count() > 0 ? cluster_->loop.now() + limit : clock::time_point::max();
     for (;;) {
+        follow_definition();
         auto new_connection = cluster_->links.make(client_.pool, node);
         const bool has_fallback =
             has_extra_slot_ ||
@@ -128,9 +132,44 @@ void checkout::join_pool(std::shared_ptr<pool> other)
         cluster_->watch_role(client_.pool, {role, joined.database}, joined.role_oid);
 }
 
+/// Moves the session to a pool of the current edition, after a reload has given its database name
+/// other hosts or another database. A pool slot stays valid, because both pools have the same
+/// limits.
+void checkout::follow_definition()
+{
+    // A driver relies on the values that it was told at its login.
+    constexpr std::array<std::string_view, 5> kept_names{
+        "client_encoding", "DateStyle", "IntervalStyle", "TimeZone", "standard_conforming_strings"};
+    const auto old = client_.pool;
+    if (old->edition == cluster_->edition || !connections.empty() || is_exclusive) return;
+    protocol::startup_parameters parameters;
+    for (const auto& [name, value] : protocol::startup_settings(old->key)) {
+        if (name != "user" && name != "database") parameters.emplace_back(name, value);
+    }
+    if (const auto told = cluster_->links.last_welcome_of(*old); told && client_.is_logged_in) {
+        for (const auto& [name, value] : told->parameters) {
+            if (std::ranges::contains(kept_names, name))
+                add_missing_parameter(parameters, name, value);
+        }
+    }
+    auto credential = old->credential;
+    const auto& definition = *cluster_->settings->definition;
+    if (client_.is_logged_in && !client_.login->definition->user.empty()) {
+        // The new servers may have another password for the definition's user.
+        auto own = client_.worker.login->find_for_servers(old->user, &definition);
+        if (own && own->can_prove()) credential = std::move(own);
+    }
+    const auto database = config::server_database_of(*cluster_->settings, old->name);
+    join_pool(cluster_->links.find(
+        protocol::startup_packet(old->user, database, parameters), old->user, database, credential,
+        database == old->name ? std::string_view{} : old->name, cluster_->edition));
+    record_.settings.remember_namespace(nullptr);
+}
+
 task<opening> checkout::obtain(int node, bool must_be_unused, bool ignores_custom_settings)
 {
     always_assert(!connection_to(node));
+    follow_definition();
     opening outcome;
     std::unique_ptr<server_connection> idle_connection;
     if (node == cluster_->view->primary && client_.is_logged_in &&
@@ -423,7 +462,9 @@ task<bool> checkout::wait_for_primary(clock::time_point until, std::function<boo
 
 clock::time_point checkout::outage_wait_end() const
 {
-    return cluster_->view->outage.wait_end(client_.settings->failover_hold_timeout);
+    // An outage during a pause was planned, so it counts only from the end of the pause.
+    const auto limit = client_.settings->failover_hold_timeout;
+    return std::max(cluster_->view->outage.wait_end(limit), cluster_->resumed_at() + limit);
 }
 
 bool checkout::is_for_logins_only(int node) const
@@ -437,7 +478,7 @@ bool checkout::is_for_logins_only(int node) const
 bool checkout::is_paused() const
 {
     const auto& paused = *cluster_->paused;
-    return paused.contains(std::string{}) || paused.contains(std::string{client_.database()});
+    return paused.contains(std::string{}) || paused.contains(client_.pool->name);
 }
 
 task<> checkout::wait_for_resume()
@@ -446,6 +487,7 @@ task<> checkout::wait_for_resume()
     co_await client_.wait_until([this] { return !is_blocked_by_pause(); },
                                 {.ends_at = interruption::cancel, .watches_view = true});
     rare().paused_since = {};
+    follow_definition();
 }
 
 /// Idle connections that the session cannot use may have exhausted max_connections or a CONNECTION

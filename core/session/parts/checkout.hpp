@@ -340,6 +340,7 @@ private:
     void adopt_connection(std::unique_ptr<server_connection> server);
     void note_checked_out(server_connection& server);
     void join_pool(std::shared_ptr<pool> other);
+    void follow_definition();
     runtime::task<opening> connect_and_log_in(server_connection& server,
                                               const challenge_relay& relay,
                                               std::chrono::milliseconds limit,

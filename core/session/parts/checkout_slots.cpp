@@ -38,6 +38,13 @@ constexpr limit_text limit_texts[] = {
     {reached_slot_limit::kind::node, " that clients may have",
      "The limit is set by node_connection_limit_list."},
 };
+constexpr limit_text defined_limit_texts[] = {
+    {reached_slot_limit::kind::pool, " for this user and database",
+     "The limit is set by pool_size or default_pool_size."},
+    {reached_slot_limit::kind::user, " for this user", "The limit is set by max_user_connections."},
+    {reached_slot_limit::kind::database, " for this database",
+     "The limit is set by max_db_connections."},
+};
 
 /// Warns if pinned sessions are the reason for a long wait.
 void log_pinned_pool(const client& client, reached_slot_limit limit)
@@ -249,7 +256,9 @@ void checkout::send_wait_notice()
     const auto& pool = cluster_->links;
     const auto limit = pool.bound_of(*waiting_->slot.account);
     if (shares_connections()) log_pinned_pool(client_, limit);
-    const auto& texts = *std::ranges::find(limit_texts, limit.what, &limit_text::what);
+    const auto table =
+        limit.is_defined ? std::span<const limit_text>{defined_limit_texts} : limit_texts;
+    const auto& texts = *std::ranges::find(table, limit.what, &limit_text::what);
     std::string where;
     if (limit.what == reached_slot_limit::kind::node)
         where = limit.standby < 0 ? " to the primary" : fmt::format(" to server {}", limit.standby);
@@ -332,8 +341,15 @@ task<checkout::pool_slot_outcome> checkout::wait_for_pool_slot(int budget, bool 
         return budget != primary_budget &&
                (view.primary != primary || !view.is_valid(budget) || view.leaving == budget);
     };
+    runtime::deadline reserve{client_.events, event_pause};
+    const auto reserve_wait = client_.settings->reserve_pool_timeout;
+    if (client_.is_defined() && reserve_wait.count() > 0) cluster_->loop.arm(reserve, reserve_wait);
     bool is_decided = false;
     const auto has_ended = [&](std::uint32_t events) {
+        if (reserve.has_passed()) {
+            reserve.disarm();
+            cluster_->links.open_reserve(*waiting_);
+        }
         // The event may be left over from an earlier wait that was abandoned.
         if (events & event_pool_slot) is_decided = !cluster_->links.is_queued(*waiting_);
         if (pause.has_passed() && !is_decided) {

@@ -116,22 +116,23 @@ void client::note_parameter(std::string_view name, std::string_view value)
 
 void client::refresh_settings()
 {
+    const auto& configured = configured_settings();
     if (!changed) {
-        if (settings != worker.settings) settings = worker.settings;
+        if (settings != configured) settings = configured;
         return;
     }
-    changed->refresh(worker.settings);
+    changed->refresh(configured);
     settings = changed->values();
 }
 
 void client::begin_statistics()
 {
     auto& pool_statistics =
-        worker.services.figures.of_pool(database(), user(), worker.loop.index());
+        worker.services.figures.of_pool(pool->name, user(), worker.loop.index());
     session_count(activity_).take();
     figures = &pool_statistics;
     session_count(activity_).add();
-    query_owner = query_table::owner_of(login_user(), user(), database());
+    query_owner = query_table::owner_of(login_user(), user(), pool->name);
 }
 
 void client::note_activity(session_activity activity)

@@ -87,7 +87,7 @@ public:
     database_catalog& catalog() const
     {
         if (!catalog_) [[unlikely]]
-            catalog_ = cluster_->generations.of(database()).get();
+            catalog_ = cluster_->generations.of(pool ? pool->name : "").get();
         return *catalog_;
     }
     void select_cluster(cluster_context& selected) { cluster_ = &selected; }
@@ -143,9 +143,12 @@ public:
         std::string user;
         std::string database;
         std::string application;
-        std::shared_ptr<core::pool> own_pool{};  ///< The login role's pool, for role checks.
+        std::shared_ptr<core::pool> own_pool{};        ///< The login role's pool, for role checks.
+        config::database_definition_ptr definition{};  ///< As it was at the login.
     };
     std::unique_ptr<const login_names> login;  ///< Null if the servers get the same names.
+    /// Returns true if the client's database name has its own servers.
+    bool is_defined() const { return login && login->definition; }
     std::string_view login_user() const { return login ? login->user : user(); }
     std::string_view login_database() const { return login ? login->database : database(); }
     std::string_view login_application() const
@@ -194,12 +197,17 @@ public:
     {
         return rules()->is_balancing() && cluster().view->nodes.size() > 1;
     }
+    /// Returns the current configuration for this client, without its PGPOOL SET changes.
+    const settings_ptr& configured_settings() const
+    {
+        return is_defined() ? cluster_->settings_for(login_user(), user()) : worker.settings;
+    }
     /// Adopts the current configuration, with the client's PGPOOL SET changes on top.
     void refresh_settings();
     /// Returns true if the client asks for the admin console, a database that no server has.
     bool wants_console() const
     {
-        return !settings->console_database.empty() &&
+        return !settings->console_database.empty() && !is_defined() &&
                login_database() == settings->console_database && !is_replication;
     }
     /// Counts the session for its user and database from now on. Call it once, after the login.

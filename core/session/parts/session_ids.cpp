@@ -57,7 +57,9 @@ void session_ids::look_up_sessions(const routing::process_id_uses& uses,
         auto& inquiry = lookups_[found->id];
         if (!inquiry)
             inquiry = ask_session(client_.worker.services, client_.identity(), found->key);
-        if (inquiry->session) arguments.sessions.emplace(named, *inquiry->session);
+        // The roles and processes of other servers mean nothing here.
+        if (inquiry->session && inquiry->session->servers_id == client_.cluster().servers_id())
+            arguments.sessions.emplace(named, *inquiry->session);
     };
     for (const auto& each : uses.signals) look_up(each.process);
     for (const auto& each : uses.filters) look_up(each.process);

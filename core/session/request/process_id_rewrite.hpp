@@ -26,6 +26,7 @@ struct session_process {
     std::map<int, std::uint32_t> backend_pids;  ///< By node.
     bool is_canceling = false;                  ///< A cancel request has yet to reach its server.
     int active_node = -1;                       ///< The node that runs its statement, if any.
+    std::size_t servers_id = 0;                 ///< See cluster_context::servers_id().
 
     /// Returns zero if the session has no connection to the node.
     std::uint32_t backend_pid(int node) const

@@ -173,7 +173,7 @@ bool client_login::is_permanent_limit(const protocol::pg_error& error) const
     return std::ranges::none_of(
         client_.cluster().links.loads(worker_.loop.now(), true), [&](const pool_load& each) {
             return each.link_count > 0 && (is_role_limit ? each.user == client_.user()
-                                                         : each.database == client_.database());
+                                                         : each.database == client_.pool->name);
         });
 }
 

@@ -89,7 +89,7 @@ void client_login::adopt_credential(credential_ptr proven)
     checkout_.release_pool_slots();
     if (proven && !proven->can_prove()) proven = nullptr;
     client_.join(client_.cluster().links.find(client_.pool->key, client_.user(), client_.database(),
-                                              proven, alias()),
+                                              proven, alias(), client_.pool->edition),
                  std::string{client_.startup_application_name()});
 }
 
@@ -275,13 +275,16 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
     user_facts found{.credential = rules.find(client_.user()), .roles = {}};
     const bool has_question = !found.credential && !client_.settings->auth_query.empty();
     if (!has_question && !rules.names_roles) co_return found;
+    // The servers of a paused name may be down, or about to be replaced.
+    if (client_.is_defined()) co_await wait_while_paused();
+    const auto database = [this] { return std::string{client_.database()}; };
     const auto give_up = worker_.loop.now() + user_wait_limit;
     user_facts_ptr told;
     bool was_open = false;  // when it was asked; the directory may learn of a server a bit later
     for (;;) {
         runtime::awaited_value<user_facts_ptr> answer{worker_.loop, client_.events, event_login};
-        client_.cluster().users.ask(std::string{client_.user()}, has_question, answer.deliver(),
-                                    answer.is_wanted());
+        client_.cluster().users.ask(std::string{client_.user()}, database(), has_question,
+                                    answer.deliver(), answer.is_wanted());
         while (!answer.is_there()) {
             if (!co_await wait_for_login_step()) co_return std::nullopt;
         }

@@ -4,6 +4,7 @@
 #include "core/base/counted.hpp"
 #include "core/login/client_application.hpp"
 #include "core/login/peer_name.hpp"
+#include "core/login/startup_rules.hpp"
 #include "ha/client/password_source_io.hpp"
 #include "protocol/login_errors.hpp"
 
@@ -47,11 +48,14 @@ task<bool> client_login::log_in()
     if (!co_await read_startup(asked)) co_return false;
 
     client_.is_replication = asked.is_replication();
+    if (!co_await select_cluster(asked)) co_return false;
+    if (client_.settings->definition)
+        asked.parameters =
+            parameters_for_definition(*client_.settings, std::move(asked.parameters));
     if (client_.is_replication) {
         const bool is_physical = asked.replication == protocol::replication_mode::physical;
         asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
     }
-    checkout_.select_cluster(worker_.cluster_for(asked.database));
     join_pool(asked);
     if (client_.settings->log_hostname) co_await resolve_peer_name();
     const auto key = worker_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
@@ -65,6 +69,7 @@ task<bool> client_login::log_in()
     const bool is_for_console = client_.wants_console();
     if (!co_await (is_for_console ? authenticate_for_console(asked) : authenticate(asked)))
         co_return false;
+    if (client_.is_defined()) client_.refresh_settings();  // for the timeouts of its user
     client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
     worker_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
     if (is_for_console) {
@@ -78,6 +83,32 @@ task<bool> client_login::log_in()
     client_.is_logged_in = !client_.is_over();
     client_.is_served = client_.is_logged_in && !client_.is_replication;
     co_return client_.is_logged_in;
+}
+
+/// Gives the client the cluster of its database name, and that cluster's settings. Returns false if
+/// the login has ended.
+task<bool> client_login::select_cluster(const protocol::startup_result& asked)
+{
+    for (;;) {
+        client_.refresh_settings();  // a reload may have come since the client connected
+        const bool is_for_console =
+            !client_.is_replication && asked.database == worker_.settings->console_database;
+        const auto definition =
+            is_for_console ? nullptr : config::definition_of(*worker_.settings, asked.database);
+        auto* const cluster =
+            definition ? worker_.defined_cluster(definition->name) : worker_.clusters.front();
+        if (cluster) {
+            checkout_.select_cluster(*cluster);
+            if (definition) client_.settings = cluster->settings;
+            co_return true;
+        }
+        const runtime::awaited_value<bool> opened{worker_.loop, client_.events, event_login};
+        worker_.services.open_cluster(definition->name,
+                                      [deliver = opened.deliver()] { deliver(true); });
+        while (!opened.is_there()) {
+            if (!co_await wait_for_login_step()) co_return false;
+        }
+    }
 }
 
 /// Makes the client one of the pool that its startup message leads to, under its own user name.
@@ -95,9 +126,10 @@ void client_login::join_pool(const protocol::startup_result& asked)
     const auto name_in = [](std::string_view of) {
         return protocol::startup_value(of, "application_name").value_or(std::string_view{});
     };
-    if (adds_host || database != asked.database || !settings.server_user_list.empty()) {
-        client_.login = std::make_unique<const client::login_names>(
-            client::login_names{asked.user, asked.database, std::string{name_in(packet)}});
+    if (adds_host || database != asked.database || !settings.server_user_list.empty() ||
+        settings.definition) {
+        client_.login = std::make_unique<const client::login_names>(client::login_names{
+            asked.user, asked.database, std::string{name_in(packet)}, {}, settings.definition});
     }
     if (adds_host) {
         packet = protocol::startup_packet(
@@ -105,7 +137,8 @@ void client_login::join_pool(const protocol::startup_result& asked)
             with_client_address(asked.parameters, client_.peer_host, client_.peer_port));
     }
     const auto alias = database == asked.database ? std::string_view{} : asked.database;
-    client_.join(client_.cluster().links.find(packet, asked.user, database, {}, alias),
+    client_.join(client_.cluster().links.find(packet, asked.user, database, {}, alias,
+                                              client_.cluster().edition),
                  name_in(packet));
     client_.mode = config::pool_mode_of(settings, asked.user, asked.database);
     // What only a server may report is not taken from the client.
@@ -140,7 +173,17 @@ task<bool> client_login::authenticate(const protocol::startup_result& asked)
     if (!is_allowed) {
         co_await refuse_login(
             {.sqlstate = "3D000", .message = fmt::format("no such database: {}", asked.database)},
-            "allowed_database_list or denied_database_list excludes it");
+            config::has_only_definitions(settings)
+                ? "no database_definition has this name"
+                : "allowed_database_list or denied_database_list excludes it");
+        co_return false;
+    }
+    if (const auto& disabled = worker_.disabled_databases;
+        disabled && disabled->contains(asked.database)) {
+        co_await refuse_login(
+            {.sqlstate = "55000",
+             .message = fmt::format("database \"{}\" is disabled", asked.database)},
+            {});
         co_return false;
     }
     if (server_user)
@@ -162,12 +205,13 @@ void client_login::become_server_user(const std::string& user)
 {
     has_server_user_ = true;
     if (user != client_.user()) watch_own_role();
-    auto known = worker_.login->find_for_servers(user);
+    auto known = worker_.login->find_for_servers(user, client_.settings->definition.get());
     if (user == client_.user() && !(known && known->can_prove())) known = client_.pool->credential;
     if (known && !known->can_prove()) known = nullptr;
     if (may_use_password_command(user)) known = credential::of_command();
     const auto packet = protocol::with_startup_value(client_.pool->key, "user", user);
-    client_.join(client_.cluster().links.find(packet, user, client_.database(), known, alias()),
+    client_.join(client_.cluster().links.find(packet, user, client_.database(), known, alias(),
+                                              client_.pool->edition),
                  std::string{client_.startup_application_name()});
 }
 

@@ -80,6 +80,7 @@ private:
     }
 
     runtime::task<bool> log_in();
+    runtime::task<bool> select_cluster(const protocol::startup_result& startup);
     void join_pool(const protocol::startup_result& startup);
     std::string_view alias() const;
     runtime::task<bool> authenticate(const protocol::startup_result& startup);

@@ -1,5 +1,6 @@
 #include "core/session/worker/cluster_context.hpp"
 
+#include "config/parameters/database_names.hpp"
 #include "core/cache/query_cache.hpp"
 #include "core/catalog/catalog_service.hpp"
 #include "core/notify/notification_hub.hpp"
@@ -65,10 +66,31 @@ void cluster_context::note_balance_change()
 
 void cluster_context::publish(settings_ptr new_settings)
 {
-    settings = std::move(new_settings);
+    const auto before = std::exchange(settings, std::move(new_settings));
     note_balance_change();
     rules = std::make_shared<const routing::rules>(routing::make_rules(*settings));
     idle.release_unreserved();
+    if (!settings->definition) return;
+    // Clients may have logged in with the old definition since the worker got the new one.
+    if (before->definition && before->definition->user != settings->definition->user)
+        worker_.for_each_session_in(*this, [](hosted_session& each) { each.check_definition(); });
+    user_settings_.clear();
+    std::string hosts;
+    for (const auto& each : settings->definition->hosts)
+        hosts += each.name + '\0' + std::to_string(each.port) + '\0';
+    servers_id_ = std::hash<std::string>{}(hosts) | 1U;
+}
+
+const settings_ptr& cluster_context::settings_for(std::string_view login_user,
+                                                  std::string_view server_user)
+{
+    constexpr std::size_t known_count_max = 1000;
+    if (settings->user_definitions.empty()) return settings;
+    if (user_settings_.size() >= known_count_max) user_settings_.clear();
+    auto& known = user_settings_[{std::string{login_user}, std::string{server_user}}];
+    if (known) return known;
+    auto own = config::with_user_timeouts(*settings, login_user, server_user);
+    return known = own ? std::make_shared<const config::settings>(std::move(*own)) : settings;
 }
 
 void cluster_context::publish(ha::cluster_view_ptr new_view, int spared_node)
@@ -100,6 +122,7 @@ void cluster_context::publish(ha::cluster_view_ptr new_view, int spared_node)
 
 void cluster_context::publish(paused_databases now_paused)
 {
+    if (paused && (!now_paused || now_paused->size() < paused->size())) resumed_at_ = loop.now();
     paused = std::move(now_paused);
     if (paused) idle.release_all();
     worker_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
@@ -139,11 +162,6 @@ void cluster_context::end_sessions_of(std::string_view database)
     worker_.for_each_session_in(*this, [database](hosted_session& each) {
         if (each.uses_database(database)) each.wake(event_end);
     });
-}
-
-void cluster_context::signal_session(std::uint32_t pid, session_signal signal)
-{
-    worker_.for_each_session_in(*this, [=](hosted_session& each) { each.signal(pid, signal); });
 }
 
 void cluster_context::evict_idle_sessions(int node, node_wait awaited)

@@ -24,6 +24,7 @@
 #include <cstdint>
 #include <functional>
 #include <list>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -85,8 +86,16 @@ public:
                     ha::cluster_view_ptr first_view);
     ~cluster_context();
 
+    worker_context& worker() const { return worker_; }
+
     rules_ptr rules;
     paused_databases paused;
+    /// Equal for the clusters of defined names that have the same hosts. Zero for the managed one.
+    std::size_t servers_id() const { return servers_id_; }
+    /// Returns the settings of a defined name's session, which may have the timeouts of its users.
+    const settings_ptr& settings_for(std::string_view login_user, std::string_view server_user);
+    /// Returns when a pause has last ended.
+    clock::time_point resumed_at() const { return resumed_at_; }
     routing::repair_memory remembered_writes;
     /// What a server reports for a session that has only the tracked settings. A different report
     /// means that a function has changed a setting.
@@ -130,8 +139,8 @@ public:
     /// Wakes the sessions that wait for a standby, after new WAL positions have been read.
     void on_causal_sample();
     void lock_out(const std::vector<lockout_order>& orders);
+    /// An empty name means all databases.
     void end_sessions_of(std::string_view database);
-    void signal_session(std::uint32_t pid, session_signal signal);
     /// Ends the idle sessions that delay a switchover or detach of `node` beyond
     /// client_idle_limit_in_recovery.
     void evict_idle_sessions(int node, node_wait awaited);
@@ -140,6 +149,9 @@ private:
     void note_balance_change();
 
     worker_context& worker_;
+    std::size_t servers_id_ = 0;
+    std::map<std::pair<std::string, std::string>, settings_ptr> user_settings_;
+    clock::time_point resumed_at_ = clock::time_point::min();
     std::uint16_t balance_epoch_ = 0;
     clock::time_point balance_changed_at_{};
     std::vector<std::uint64_t> causal_waiters_;  // sessions that have ended are ignored

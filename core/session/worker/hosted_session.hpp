@@ -83,7 +83,12 @@ public:
     /// Returns true if a transaction or request is open that began no later than `then`.
     virtual bool is_busy_since(clock::time_point then) const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;
+    /// Compares `database` with pool_origin::name.
     virtual bool uses_database(std::string_view database) const = 0;
+    /// Ends the session if its database name no longer leads to its cluster, or to its user.
+    virtual void check_definition() = 0;
+    /// Ends the session if it has exceeded query_timeout or transaction_timeout.
+    virtual void check_timeouts() = 0;
     /// Ends the session if the order applies to it.
     virtual void lock_out(const lockout_order& order) = 0;
     /// Ends a session that has not logged in, because another client needs its client slot.

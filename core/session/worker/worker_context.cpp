@@ -37,6 +37,17 @@ void worker_context::apply_settings()
     proxy_networks_ = config::network_list{settings->proxy_protocol_networks};
 }
 
+cluster_context* worker_context::defined_cluster(const std::string& definition) const
+{
+    const auto found = defined_clusters_.find(definition);
+    return found == defined_clusters_.end() ? nullptr : found->second;
+}
+
+void worker_context::set_defined_cluster(const std::string& definition, cluster_context* cluster)
+{
+    defined_clusters_[definition] = cluster;
+}
+
 std::unique_ptr<session_work> worker_context::take_work()
 {
     if (spare_work_.empty()) return std::make_unique<session_work>();
@@ -104,8 +115,11 @@ void worker_context::publish(settings_ptr new_settings, login_rules_ptr new_logi
 {
     login = std::move(new_login);
     const bool wakes_idle = has_other_idle_limits(*settings, *new_settings);
+    const bool has_definitions =
+        !settings->database_definitions.empty() || !new_settings->database_definitions.empty();
     settings = std::move(new_settings);
     apply_settings();
+    if (has_definitions) for_each_session([](hosted_session& each) { each.check_definition(); });
     if (!wakes_idle) return;
     for (auto& [id, session] : sessions_) session->wake(event_limits);
 }

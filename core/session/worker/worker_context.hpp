@@ -34,6 +34,7 @@
 #include <map>
 #include <memory>
 #include <random>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -103,6 +104,9 @@ struct process_services {
     /// Has the admin side answer a command of PgBouncer's console: messages without ReadyForQuery.
     /// Any thread.
     std::function<void(console_request, std::function<void(std::string)>)> ask_console;
+    /// Makes the cluster of a definition known to all workers, unless a reload has removed it, and
+    /// then calls `done`. Any thread.
+    std::function<void(std::string definition, std::function<void()> done)> open_cluster{};
     /// Those who have asked for a session, which max_client_connections bounds.
     std::atomic<std::size_t> client_count{0};
     client_counts clients{};
@@ -150,10 +154,14 @@ public:
     protocol::message_buffer replies;
     std::string cache_key;  ///< Scratch, too.
 
-    /// Each context adds itself. A process serves one cluster.
+    /// Each context adds itself. The first is that of the managed cluster.
     std::vector<cluster_context*> clusters;
-    /// Returns the cluster that serves the database name of a startup message.
-    cluster_context& cluster_for(std::string_view /*database*/) const { return *clusters.front(); }
+    /// Returns the cluster of a definition, or null if process_services::open_cluster is due.
+    cluster_context* defined_cluster(const std::string& definition) const;
+    /// Lets sessions find this cluster. Null makes them call open_cluster again.
+    void set_defined_cluster(const std::string& definition, cluster_context* cluster);
+    /// The database names that accept no new clients. Null if there are none.
+    std::shared_ptr<const std::set<std::string>> disabled_databases;
 
     /// Starts a session for an accepted socket.
     void adopt(runtime::descriptor socket, std::string peer_host, int peer_port);
@@ -215,6 +223,7 @@ private:
     clock::time_point told_of_room_at_{};
     std::map<std::uint64_t, clock::time_point> logins_;  // the oldest first
     config::network_list proxy_networks_;
+    std::unordered_map<std::string, cluster_context*> defined_clusters_;
 };
 
 }  // namespace pgtorii::core

@@ -76,6 +76,7 @@ max_pool = 1
     }
 
     core::cluster_operations* cluster() const override { return cluster_; }
+    core::database_operations* databases() const override { return nullptr; }
     const ha::cluster_view_ptr& view() const override { return view_; }
     core::cluster_details details() const override { return {}; }
     runtime::awaitable<std::optional<std::string>> ask_server(int, std::string) override
@@ -111,16 +112,7 @@ max_pool = 1
     }
     ha::outcome serve_alone() override { return std::nullopt; }
     runtime::awaitable<ha::outcome> adopt_slot(int /*node*/) override { co_return std::nullopt; }
-    void pause(const std::string& /*database*/) override {}
-    void resume(const std::string& /*database*/) override {}
-    runtime::awaitable<bool> wait_until_unused(std::string /*database*/,
-                                               std::function<bool()> /*is_wanted*/) override
-    {
-        co_return true;
-    }
     const core::paused_databases& paused() const override { return paused_; }
-    void reconnect(const std::string& /*database*/) override {}
-    void end_sessions(const std::string& /*database*/) override {}
     void signal_session(std::uint32_t /*pid*/, core::session_signal /*what*/) override {}
     std::vector<core::pool_load> pool_loads() const override { return {}; }
     runtime::awaitable<std::optional<core::query_report>> report_queries() override

@@ -1,0 +1,45 @@
+#pragma once
+
+#include "core/links/link_pool.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/statistics/census.hpp"
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// The operations of the console on databases, in whichever cluster they are. Control thread only.
+///
+/// `name` is a database name as clients give it, and an empty one stands for all. In the managed
+/// cluster, an alias stands for its database, including the other aliases.
+class database_operations {
+public:
+    virtual ~database_operations() = default;
+
+    /// Holds back new transactions until resume().
+    virtual void pause(const std::string& name) = 0;
+    virtual void resume(const std::string& name) = 0;
+    /// Returns true if pause() was called for this name. A pause of all does not count for one.
+    virtual bool is_paused(const std::string& name) const = 0;
+    /// Waits until a paused database has no server connection; in session pooling, until its
+    /// clients have left. Returns false if it is resumed first or `is_wanted` returns false.
+    virtual runtime::awaitable<bool> wait_until_unused(std::string name,
+                                                       std::function<bool()> is_wanted) = 0;
+    /// Closes the present server connections as soon as they are idle.
+    virtual void reconnect(const std::string& name) = 0;
+    virtual void end_sessions(const std::string& name) = 0;
+    /// A disabled name accepts no new clients. It is neither empty, nor taken for an alias.
+    virtual void set_disabled(const std::string& name, bool is_disabled) = 0;
+    virtual bool is_disabled(const std::string& name) const = 0;
+
+    /// Lists the sessions and server connections of all clusters. Returns nullopt if a worker does
+    /// not answer within ten seconds.
+    virtual runtime::awaitable<std::optional<census>> list_sessions() = 0;
+    /// Lists the pools of defined names that have server connections or waiting clients.
+    virtual std::vector<pool_load> defined_pool_loads() const = 0;
+};
+
+}  // namespace pgtorii::core
