@@ -44,14 +44,15 @@ std::vector<prepared_ptr> all_statements(const session_record& record, const ses
     return all;
 }
 
-std::string_view value_at_login(const server_connection& server, std::string_view name)
+}  // namespace
+
+std::string_view value_at_login(const server_connection& server, std::string_view name,
+                                std::string_view otherwise)
 {
     const auto found = std::ranges::find(server.parameters, name,
                                          &protocol::startup_parameters::value_type::first);
-    return found == server.parameters.end() ? std::string_view{} : found->second;
+    return found == server.parameters.end() ? otherwise : found->second;
 }
-
-}  // namespace
 
 prepared_ptr statement_named(const session_record& record, const session_work& work,
                              std::string_view name)

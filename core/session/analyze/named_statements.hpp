@@ -36,6 +36,9 @@ void for_each_nested_statement(const session_record& record, const session_work&
 /// parses the text again under the current settings, so the result is that of a new Parse.
 /// note_reading() replaces the old statement once the server has done so.
 prepared_ptr as_parsed_now(const client& client, session_record& record, prepared_ptr known);
+/// Returns the value that `server` has reported for a parameter at login, or else `otherwise`.
+std::string_view value_at_login(const server_connection& server, std::string_view name,
+                                std::string_view otherwise = {});
 /// Returns `recorded`, corrected by the lexical settings that the server has reported, if unknown
 /// code may have changed one on which `sql` depends. Unless `are_current`, the reports may describe
 /// another point of the request, so a SET of the transaction prevails.

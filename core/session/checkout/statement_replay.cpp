@@ -4,6 +4,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/possible_effects.hpp"
+#include "core/session/checkout/lexical_replay.hpp"
 #include "core/session/failure/recovery.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/settings/setting_kinds.hpp"
@@ -21,27 +22,6 @@ namespace pgtorii::core {
 using routing::statement_kind;
 
 namespace {
-
-/// Returns true for statement kinds that PostgreSQL may reject after another statement of the same
-/// request, even an internal one (25001: CREATE DATABASE, VACUUM and others). Their literals are
-/// not evaluated before execution.
-bool may_need_own_request(const routing::statement_facts& facts)
-{
-    return facts.kind == statement_kind::discard || facts.kind == statement_kind::maintenance ||
-           facts.kind == statement_kind::commit_prepared ||
-           (facts.kind == statement_kind::ddl && !facts.creates_from_query);
-}
-
-/// Returns true for statements without typed literals that would notice an internal statement
-/// before them. It may take a snapshot or fail in an aborted transaction, and on PostgreSQL 18 it
-/// opens an implicit transaction block.
-bool depends_on_transaction_state(statement_kind kind)
-{
-    using enum statement_kind;
-    return kind == begin || kind == commit || kind == rollback || kind == savepoint ||
-           kind == release_savepoint || kind == rollback_to_savepoint || kind == set_transaction ||
-           kind == set_constraints || kind == lock || kind == prepare_transaction;
-}
 
 /// Returns true if a replay must evaluate the statement's literals under its original settings.
 bool keeps_literals(const session_record& record, const prepared_statement& statement)
@@ -71,15 +51,6 @@ prepared_statement placeholder_for(session_record& record, const prepared_statem
     placeholder.search_path = record.settings.search_path_now();
     placeholder.shared_name.clear();
     return placeholder;
-}
-
-/// Returns true if the answer of show_lexical_settings() for the statement may be outstanding.
-bool may_await_settings(const session_work& work, const prepared_ptr& statement)
-{
-    bool is_pending = false;
-    work.pending.parses().for_each(
-        [&](const prepared_ptr& each) { is_pending = is_pending || each == statement; });
-    return is_pending && depends_on_lexical_settings(statement->text);
 }
 
 /// Prepares the missing statements that a message names in SQL. They are sent just before the
@@ -171,72 +142,11 @@ void synchronize_object(session_state& session, server_connection& server,
     }
 }
 
-/// Returns true if the request has run something whose settings the server has yet to report.
-bool may_have_run_code(const session_state& session)
-{
-    const auto& progress = session.work().progress;
-    return session.transaction.is_in_request() && (progress.has_executed || progress.has_planned);
-}
-
-/// Returns true if user code, even unlikely or trusted code, may have changed how `server` reads
-/// `sql` now.
-bool may_misread(const session_state& session, const server_connection& server,
-                 std::string_view sql)
-{
-    const auto& left = server.residue;
-    if (!left.has(residue::unknown_state) &&
-        !(left.has(residue::names_by_code) && left.has(residue::hidden_settings)))
-        return false;
-    return std::ranges::any_of(reported_lexical_names, [&](std::string_view name) {
-        return (may_have_run_code(session) || session.client.changed_parameter(name)) &&
-               depends_on(sql, name);
-    });
-}
-
-bool takes_no_snapshot(const prepared_statement& statement)
-{
-    using enum statement_kind;
-    const auto kind = statement.facts ? statement.facts->first().kind : unparsed;
-    return depends_on_transaction_state(kind) ||
-           std::ranges::contains(std::array{set, show, listen, notify}, kind);
-}
-
-/// Returns `recorded` with an empty statement for each lexical setting that matters to `wanted`,
-/// and that user code may have changed. A switch from there sets it in any case.
-settings_by_name_ptr with_doubtful_settings(const session_state& session,
-                                            const prepared_statement& wanted,
-                                            settings_by_name_ptr recorded)
-{
-    if (wanted.facts && depends_on_transaction_state(wanted.facts->first().kind)) return recorded;
-    // A server reports a change only at the end of its request. The switch takes a snapshot, so
-    // that doubt is too weak for a statement that takes none.
-    const bool may_be_unreported = may_have_run_code(session) && !takes_no_snapshot(wanted);
-    for (const auto name : reported_lexical_names) {
-        const bool may_differ = session.client.changed_parameter(name) || may_be_unreported;
-        if (!may_differ || !depends_on(wanted.text, name)) continue;
-        auto doubted = recorded ? *recorded : settings_by_name{};
-        doubted[std::string{name}].clear();
-        recorded = std::make_shared<settings_by_name>(std::move(doubted));
-    }
-    return recorded;
-}
-
-using after_execute = request_progress::after_execute;
-
-/// Returns true for a statement that does not notice whether it is the first of its transaction.
-bool is_data_statement(const routing::statement_facts& facts)
-{
-    using enum statement_kind;
-    constexpr std::array kinds{select, insert, update, delete_, merge, prepare};
-    return std::ranges::contains(kinds, facts.kind) ||
-           (facts.kind == unparsed && !facts.effects_unknown);
-}
-
 /// Updates `transaction_state` for a Bind or an Execute that is about to be sent.
 void follow_transaction(session_state& session, const server_connection& server,
                         const request_message& item)
 {
-    using enum after_execute;
+    using enum request_progress::after_execute;
     auto& state = session.work().progress.transaction_state;
     if (item.type == 'B') {
         // Its portal belongs to the next transaction.
@@ -255,41 +165,6 @@ void follow_transaction(session_state& session, const server_connection& server,
     const bool may_commit = !facts || may_need_own_request(*facts) ||
                             (facts->kind == statement_kind::unparsed && facts->effects_unknown);
     state = may_be_first && may_commit ? may_have_ended : continues;
-}
-
-/// A server reports a lexical setting only at the end of a request. If unknown code is involved, a
-/// Parse that follows an Execute is therefore preceded by SHOW, which takes no snapshot. Nothing
-/// waits for the answer (see note_shown_setting()), so the statement cannot be shared.
-void show_lexical_settings(session_state& session, server_connection& server,
-                           const request_message& parse)
-{
-    auto& work = session.work();
-    if (!parse.facts() || parse.extra().conflict) return;
-    const auto& statement = *parse.statement;
-    const auto state = work.progress.transaction_state;
-    const bool has_unknown_code = !routing::is_unlikely(server.residue.uncertainty());
-    const bool is_first = state == after_execute::none;
-    // See with_reported_settings().
-    if (has_unknown_code && is_first && !work.progress.has_planned) return;
-    if (!may_misread(session, server, statement.text)) return;
-    statement.content = 0;
-    statement.shared_name.clear();
-    // The next statement to run may have to be the first of its transaction.
-    const bool may_begin =
-        state == after_execute::may_have_ended || state == after_execute::has_ended_before_bind;
-    if (!has_unknown_code || is_first ||
-        (may_begin && !is_data_statement(statement.facts->first())))
-        return;
-    internal_messages out{session.worker(), server, consumer::replay};
-    for (const auto name : reported_lexical_names) {
-        if (!depends_on(statement.text, name)) continue;
-        out.run(fmt::format("SHOW {}", name),
-                work.pending.add(protocol::expected_kind::execute, parse.statement));
-    }
-    // Let the next statement be the first of its transaction again.
-    if (state == after_execute::has_ended && session.is_main(server))
-        out.run("BEGIN").run("COMMIT");
-    out.send();
 }
 
 /// Returns statements that switch from the settings `from` to `to` and back, if user code may have
@@ -440,9 +315,7 @@ placed_statement placed_by_replay(const session_state& session, const server_con
 {
     auto placed = placed_statement::replayed(statement, shape);
     // No other session may adopt a statement whose reading the switch does not ensure.
-    if ((routing::is_unlikely(server.residue.uncertainty()) || takes_no_snapshot(statement)) &&
-        may_misread(session, server, statement.text))
-        placed.content = 0;
+    if (may_misread_replay(session, server, statement)) placed.content = 0;
     return placed;
 }
 

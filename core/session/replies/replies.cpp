@@ -215,11 +215,9 @@ bool on_parameter(session_state& session, server_connection& server,
     const bool reveals_standby =
         parameter->name == "in_hot_standby" || parameter->name == "default_transaction_read_only";
     if (reveals_standby && &server != session.checkout.main_connection()) return false;
-    const auto at_login = std::ranges::find(server.parameters, parameter->name,
-                                            &protocol::startup_parameters::value_type::first);
-    const bool is_new = session.client.change_parameter(
-        parameter->name, parameter->value,
-        at_login == server.parameters.end() ? parameter->value : at_login->second);
+    const bool is_new =
+        session.client.change_parameter(parameter->name, parameter->value,
+                                        value_at_login(server, parameter->name, parameter->value));
     // If the transaction has failed on a standby, that has reported the restored values.
     return is_new || !is_internal;
 }
@@ -239,11 +237,7 @@ void anticipate_text_rules(session_state& session, const server_connection& serv
     const auto& after = session.record.settings.text_settings_now();
     if (after == before) return;
     const auto is_in_doubt = [&](std::string_view name) {
-        const auto at_login = std::ranges::find(server.parameters, name,
-                                                &protocol::startup_parameters::value_type::first);
-        return may_have_become_nonstandard(name, before, after,
-                                           at_login == server.parameters.end() ? std::string_view{}
-                                                                               : at_login->second);
+        return may_have_become_nonstandard(name, before, after, value_at_login(server, name));
     };
     auto& rules = session.client.text_rules;
     if (is_in_doubt("standard_conforming_strings")) rules.standard_conforming_strings = false;

@@ -42,6 +42,28 @@ inline bool ends_failed_state(const routing::statement_facts& facts)
     return ends_transaction(facts) || facts.kind == routing::statement_kind::rollback_to_savepoint;
 }
 
+/// Returns true for statement kinds that PostgreSQL may reject after another statement of the same
+/// request, even an internal one (25001: CREATE DATABASE, VACUUM and others). Their literals are
+/// not evaluated before execution.
+inline bool may_need_own_request(const routing::statement_facts& facts)
+{
+    return facts.kind == routing::statement_kind::discard ||
+           facts.kind == routing::statement_kind::maintenance ||
+           facts.kind == routing::statement_kind::commit_prepared ||
+           (facts.kind == routing::statement_kind::ddl && !facts.creates_from_query);
+}
+
+/// Returns true for statements without typed literals that would notice an internal statement
+/// before them. It may take a snapshot or fail in an aborted transaction, and on PostgreSQL 18 it
+/// opens an implicit transaction block.
+inline bool depends_on_transaction_state(routing::statement_kind kind)
+{
+    using enum routing::statement_kind;
+    return kind == begin || kind == commit || kind == rollback || kind == savepoint ||
+           kind == release_savepoint || kind == rollback_to_savepoint || kind == set_transaction ||
+           kind == set_constraints || kind == lock || kind == prepare_transaction;
+}
+
 /// Returns true for SET TRANSACTION in all its forms, and for LOCK.
 inline bool must_precede_snapshot(const routing::statement_facts& facts)
 {
