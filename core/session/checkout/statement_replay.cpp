@@ -167,6 +167,19 @@ void follow_transaction(session_state& session, const server_connection& server,
     state = may_be_first && may_commit ? may_have_ended : continues;
 }
 
+/// Returns true if a Sync may be the first message to act on an implicit block that a Query has
+/// left open. The server would then report that it is idle without committing, unless a Parse
+/// precedes.
+bool may_lose_commit(const session_state& session, const server_connection& server)
+{
+    const auto& work = session.work();
+    return keeps_implicit_block(server) && session.transaction.status() == 'T' &&
+           work.progress.transaction_state == request_progress::after_execute::none &&
+           session.is_main(server) && !work.request.has_message([](const request_message& item) {
+               return item.type == 'P' || item.type == 'B';
+           });
+}
+
 /// Returns statements that switch from the settings `from` to `to` and back, if user code may have
 /// changed settings on the connection. The values to restore are then unknown, so the server saves
 /// them until the end of the transaction.
@@ -374,6 +387,8 @@ void prepare_for_message(session_state& session, server_connection& server,
 {
     if (item.type == 'P') show_lexical_settings(session, server, item);
     if (item.type == 'B' || item.type == 'E') follow_transaction(session, server, item);
+    if (item.type == 'S' && may_lose_commit(session, server))
+        internal_messages{session.worker(), server, consumer::replay}.only_parse("").send();
     // A plain read names no other statement.
     const auto* const facts = item.facts().get();
     const bool needs_checks = facts && !facts->is_plain_read;

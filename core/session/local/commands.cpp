@@ -7,6 +7,7 @@
 #include "core/session/analyze/possible_effects.hpp"
 #include "core/session/failure/recovery.hpp"
 #include "core/session/failure/refusal.hpp"
+#include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/session_state.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/route.hpp"
@@ -395,7 +396,14 @@ task<bool> answer_command_query(session_state& session)
     if (error) client.refuse(*error);
     client.send_refusal();
     client.input.consume(length);
-    client.input.prepend(protocol::message_buffer{}.sync().bytes());
+    // An empty Query leaves the primary's implicit block open, as any other would.
+    auto& progress = session.work().progress;
+    const auto* const primary = session.checkout.main_connection();
+    progress.hides_empty_query = !error && primary && primary->ledger.awaits_sync() &&
+                                 keeps_implicit_block(*primary) &&
+                                 !progress.is_between_transactions(session.transaction.status());
+    protocol::message_buffer end;
+    client.input.prepend((progress.hides_empty_query ? end.query("") : end.sync()).bytes());
     co_return !error;
 }
 

@@ -32,7 +32,7 @@ void answer_locally(session_state& session, const request_framing& framing, cons
 /// server may owe the client a reply. Returns false if the client has received an error or is gone.
 runtime::task<bool> answer_command_messages(session_state& session, const request_framing& framing);
 /// Answers the client's next message, for which is_command_query() holds, inside an extended
-/// request. A Sync takes its place, to end that request. The result is as above.
+/// request. A Sync or an empty Query takes its place, to end that request. The result is as above.
 runtime::task<bool> answer_command_query(session_state& session);
 
 /// Answers the messages of pgtorii commands at the start of a request, and also its Sync if that

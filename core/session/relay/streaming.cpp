@@ -22,6 +22,13 @@ namespace pgtorii::core {
 
 namespace {
 
+/// Returns false for the kinds of statements that may refuse to run in a transaction block. Others
+/// can reach a portal by FETCH, by WHERE CURRENT OF, or in a function.
+bool may_use_portal(const routing::statement_facts& facts)
+{
+    return facts.kind != routing::statement_kind::call && !may_need_own_request(facts);
+}
+
 /// Prepares `server` for a Query inside an extended request, so that the statement names in it
 /// refer to this session's statements.
 void prepare_embedded_query(session_state& session, server_connection& server)
@@ -46,18 +53,14 @@ void prepare_embedded_query(session_state& session, server_connection& server)
         if (lacks_statement(session.record, server, *each, each->name))
             replay_in_request(session, server, *each);
     }
-    // Our own Executes must not keep the Query from committing. The COMMIT closes all portals, so
-    // one is spared if the Query may fetch from it, or the server's version is unknown.
-    using enum request_progress::after_execute;
-    const auto state = work.progress.transaction_state;
-    const bool is_first = state == has_ended || state == has_ended_before_bind ||
-                          (state == none && session.transaction.status() == 'I');
+    // After our own Executes, the Query must still begin its transaction. The COMMIT closes all
+    // portals; if one may be needed, commit_own_block() commits after the Query instead.
     const bool keeps_portals =
-        (work.portals.has_named() || state == has_ended_before_bind) &&
+        work.portals.has_named() &&
         (server.major_version == 0 ||
-         std::ranges::contains(work.request.facts->statements, routing::statement_kind::cursor,
-                               &routing::statement_facts::kind));
-    if (is_first && keeps_implicit_block(server) && session.is_main(server) && !keeps_portals)
+         std::ranges::any_of(work.request.facts->statements, may_use_portal));
+    if (keeps_implicit_block(server) && session.is_main(server) && !keeps_portals &&
+        work.progress.is_between_transactions(session.transaction.status()))
         internal_messages{session.worker(), server, consumer::replay}
             .run("BEGIN")
             .run("COMMIT")

@@ -309,6 +309,41 @@ void on_completed(session_state& session, server_connection& server, const proto
     }
 }
 
+using block_opener = request_progress::block_opener;
+
+/// Returns true if an Execute with this command tag leaves no implicit block. VACUUM and others
+/// that run several transactions do leave one.
+bool ends_implicit_block(std::string_view tag)
+{
+    constexpr std::array<std::string_view, 12> beginnings{"COMMIT",
+                                                          "ROLLBACK",
+                                                          "PREPARE TRANSACTION",
+                                                          "DISCARD ALL",
+                                                          "ALTER SYSTEM",
+                                                          "CREATE DATABASE",
+                                                          "DROP DATABASE",
+                                                          "CREATE TABLESPACE",
+                                                          "DROP TABLESPACE",
+                                                          "CREATE SUBSCRIPTION",
+                                                          "ALTER SUBSCRIPTION",
+                                                          "DROP SUBSCRIPTION"};
+    return std::ranges::any_of(beginnings, [tag](auto each) { return tag.starts_with(each); });
+}
+
+/// Updates `implicit_block` for an Execute that has completed or is suspended.
+void follow_implicit_block(session_state& session, const protocol::step& reply,
+                           std::string_view tag)
+{
+    auto& opener = session.work().progress.implicit_block;
+    if (ends_implicit_block(tag))
+        opener = block_opener::has_ended;
+    else if (!reply.swallowed)
+        opener = block_opener::client;
+    else if (opener == block_opener::has_ended ||
+             (opener == block_opener::none && session.transaction.status() == 'I'))
+        opener = block_opener::pgtorii;
+}
+
 /// Handles ReadyForQuery. Returns false if the client must not receive it yet: a failure on a
 /// standby must first abort the transaction on the primary, or the catalog must be checked.
 bool on_ready(session_state& session, server_connection& server, char status)
@@ -402,11 +437,13 @@ bool on_reply(session_state& session, server_connection& server, char type,
                session.stream.end_request(!session.client.last_sqlstate().empty());
     }
     case 'C':
+        if (reply.kind == protocol::expected_kind::execute)
+            follow_implicit_block(session, reply, protocol::as_text(body));
         if (!is_internal_reply) on_completed(session, server, reply, body);
         return !is_internal_reply && !work.held.has_substitute();
     case 'I':
         if (!is_internal_reply) on_completed(session, server, reply, {});
-        return !is_internal_reply;
+        return !is_internal_reply && !work.progress.hides_empty_query;
     case 't': on_parameter_description(session, server, reply, body); return !is_internal_reply;
     case 'T':
     case 'n': note_described(work, server, type, body, reply); return !is_internal_reply;
@@ -432,6 +469,7 @@ bool on_reply(session_state& session, server_connection& server, char type,
         });
         return !is_internal_reply;
     case 's':
+        follow_implicit_block(session, reply, {});
         if (!is_internal_reply) {
             work.reads.note_result();
             work.standby.note_suspension();
@@ -499,6 +537,26 @@ void hide_inserted_discard(session_work& work, server_connection& server, protoc
     reply.what = protocol::verdict::swallow;
 }
 
+/// Commits a Query or FunctionCall that an Execute of pgtorii has put into an implicit transaction
+/// block; see keeps_implicit_block(). The client gets the ReadyForQuery of a Sync instead of
+/// `reply`. That Sync has no effect if the client has begun a block itself.
+void commit_own_block(session_state& session, server_connection& server,
+                      std::span<const std::byte> body, protocol::step& reply)
+{
+    const bool ends_pipeline = reply.kind == protocol::expected_kind::function_call ||
+                               (reply.kind == protocol::expected_kind::query &&
+                                session.work().progress.has_embedded_query);
+    if (!ends_pipeline || reply.what != protocol::verdict::forward ||
+        protocol::read_ready_for_query(body) != 'T' || !keeps_implicit_block(server) ||
+        !session.is_main(server))
+        return;
+    // Without the Parse, the server would report that it is idle, but not commit.
+    internal_messages out{session.worker(), server, consumer::replay};
+    out.only_parse("").to(consumer::client).sync().send();
+    reply.what = protocol::verdict::swallow;
+    reply.swallowed = true;
+}
+
 /// Processes a buffer of replies, and forwards those for the client. Returns the number of bytes
 /// consumed; the caller must pass the incomplete rest again. Returns nullopt for an unexpected
 /// message.
@@ -536,6 +594,9 @@ std::optional<std::size_t> scan_replies(session_state& session, server_connectio
                                         available - protocol::frame_header::size);
         auto reply = server.ledger.on_message(header->type, body);
         if (header->type == 'C') hide_inserted_discard(work, server, reply);
+        if (header->type == 'Z' && work.progress.implicit_block == block_opener::pgtorii)
+            [[unlikely]]
+            commit_own_block(session, server, body, reply);
         if (reply.what == protocol::verdict::misfit) {
             pass(session, bytes.subspan(unsent_from, at - unsent_from));
             log_replies(client, work, server,

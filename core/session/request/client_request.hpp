@@ -318,6 +318,18 @@ public:
         may_have_ended
     };
     after_execute transaction_state = after_execute::none;
+    /// Returns true if a Query would now be the first statement of its transaction. `status` is
+    /// that of the transaction before the request.
+    bool is_between_transactions(char status) const
+    {
+        using enum after_execute;
+        return transaction_state == has_ended || transaction_state == has_ended_before_bind ||
+               (transaction_state == none && status == 'I');
+    }
+
+    /// Whose Execute has opened the implicit block of a pipeline, going by the replies so far.
+    enum class block_opener : std::uint8_t { none, has_ended, client, pgtorii };
+    block_opener implicit_block = block_opener::none;
 
     // These independent fields record what the statements of the request have done.
     std::size_t statement_index = 0;     ///< The number of completed statements of a Query.
@@ -330,6 +342,7 @@ public:
     bool has_executed = false;        ///< An Execute has been sent.
     bool has_planned = false;         ///< So has a Bind, at which the planner may run functions.
     bool has_embedded_query = false;  ///< A Query has come before the Sync of extended messages.
+    bool hides_empty_query = false;   ///< That Query stands in for a command of pgtorii.
     bool awaits_bind = false;         ///< The Bind is yet to come, and the cache may answer it.
     bool has_commit_mark = false;     ///< resolve_commits has added a transaction ID query.
     bool has_sent_deferred_begin = false;  ///< A deferred BEGIN was sent before the request.

@@ -299,13 +299,18 @@ def test_the_calls_before_a_failed_set_config_define_their_names(cluster):
 
 def test_a_query_commits_after_internal_executes(cluster):
     """PostgreSQL 18 does not commit a Query that follows an Execute without a Sync."""
+    insert = wire.query("INSERT INTO kept DEFAULT VALUES")
+
+    def executed(*statements: str) -> bytes:
+        return b"".join(wire.parse(each) + wire.bind() + wire.execute() for each in statements)
+
     def run_case(stage: Stage, before: bytes) -> None:
         stage.define("CREATE TABLE kept (i serial); CREATE FUNCTION same(i int) RETURNS int IMMUTABLE"
                      " LANGUAGE sql AS 'SELECT i'")
         first, second = stage.client(), stage.client()
         for count in (2, 4, 6):
             run(first, "INSERT INTO kept SELECT nextval('kept_i_seq') + same(0)")
-            answer = second.ask(before + wire.query("INSERT INTO kept DEFAULT VALUES"))
+            answer = second.ask(before + insert)
             assert (answer.error, answer.status) == (None, "I"), answer
             assert stage.oracle("SELECT count(*) FROM kept") == str(count)
 
@@ -313,6 +318,61 @@ def test_a_query_commits_after_internal_executes(cluster):
          {"alone": (b"",), "after a Parse": (wire.parse("SELECT 1"),),
           "after a Flush": (wire.parse("SELECT 1") + wire.FLUSH,),
           "after a named Bind": (wire.parse("SELECT 1") + wire.bind(portal="p"),),
-          "after COMMIT and a Bind": (b"".join(wire.parse(each) + wire.bind() + wire.execute()
-                                               for each in ("BEGIN", "COMMIT"))
-                                      + wire.parse("SELECT 1") + wire.bind(),)})
+          "after COMMIT and a Bind": (executed("BEGIN", "COMMIT") + wire.parse("SELECT 1") + wire.bind(),)})
+
+    def compare(stage: Stage, request: bytes, more: bytes = b"") -> None:
+        """The other client removes the statement, whose replay needs an Execute of SET TimeZone."""
+        stage.define("CREATE TABLE kept (i serial, k int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
+                     "CREATE FUNCTION put() RETURNS int LANGUAGE sql AS 'INSERT INTO kept DEFAULT VALUES RETURNING 1'")
+        call = wire.function_call(int(stage.oracle("SELECT 'put'::regproc::oid")))
+        other, seen = stage.client(), []
+        for client in (stage.direct(), stage.client()):
+            run(client, wire.parse("SELECT timestamptz '2020-01-01', put()", "dated") + wire.SYNC,
+                "SET TimeZone = 'Asia/Tokyo'")
+            run(other, "DISCARD ALL", "INSERT INTO kept SELECT nextval('kept_i_seq')")
+            stage.define("DELETE FROM kept")
+            answer = client.ask(request.replace(b"CALL", call), more)
+            seen.append((answer.error and answer.error["C"], answer.status, answer.kinds.count("D"),
+                         stage.oracle("SELECT count(*) FROM kept")))
+            run(client, "ROLLBACK")
+            expect(client, "SELECT 1", "1")
+        assert seen[0] == seen[1], seen
+
+    dated = wire.bind(statement="dated", portal="p")
+    ended = executed("BEGIN", "COMMIT")
+    fetch = wire.query("FETCH ALL FROM p")
+    play(cluster, compare, {"one connection": ONE_CONNECTION}, {
+        "FETCH": (dated + fetch,),
+        "FETCH after a Flush": (dated + wire.FLUSH + fetch,),
+        "FETCH after COMMIT": (ended + dated + fetch,),
+        "FETCH and a write": (dated + wire.query("FETCH ALL FROM p; INSERT INTO kept DEFAULT VALUES"),),
+        "a write that reads the portal": (
+            dated + wire.query("INSERT INTO kept SELECT 1 FROM pg_cursors WHERE name = 'p'"),),
+        "FunctionCall": (dated + b"CALL",),
+        "FunctionCall after COMMIT": (ended + dated + b"CALL",),
+        "COPY": (dated + wire.query("COPY kept (k) FROM STDIN"), wire.message(b"d", b"1\n") + wire.COPY_DONE),
+        "a commit that fails": (dated + wire.query("INSERT INTO kept (k) VALUES (1), (1)"),),
+        "BEGIN": (dated + wire.query("BEGIN; FETCH ALL FROM p"),),
+        "a block that commits": (dated + wire.query("DO $$BEGIN PERFORM put(); COMMIT; END$$"),),
+        "after VACUUM": (executed("VACUUM kept") + wire.query("EXECUTE dated"),),
+        "after ALTER SYSTEM": (executed("ALTER SYSTEM RESET geqo") + wire.query("EXECUTE dated"),),
+        "after DDL": (executed("COMMENT ON TABLE kept IS ''") + wire.query("EXECUTE dated"),),
+        "after a write": (executed("INSERT INTO kept DEFAULT VALUES") + wire.query("EXECUTE dated"),)})
+
+
+def test_a_sync_commits_a_pipeline_that_a_query_has_left_open(cluster):
+    """PostgreSQL 18 itself answers that Sync with the status I, but loses the write."""
+    def run_case(stage: Stage, last: bytes, end: bytes) -> None:
+        stage.define("CREATE TABLE kept (i int)")
+        client = stage.client()
+        run(client, wire.parse("INSERT INTO kept VALUES (1)") + wire.bind() + wire.execute() + last)
+        answer = client.ask(end)
+        assert (answer.error, answer.status) == (None, "I"), answer
+        assert stage.oracle("SELECT count(*) FROM kept") == "1"
+        expect(client, ON_PRIMARY + "SELECT 1", "1")
+
+    show = wire.query("SHOW port")
+    play(cluster, run_case, UNCACHED,
+         {"Query": (show, wire.SYNC), "command": (wire.query("SHOW POOL_VERSION"), wire.SYNC),
+          "FunctionCall": (wire.function_call(3062, "text"), wire.SYNC),
+          "Close": (show, wire.close_statement("none") + wire.SYNC)})
