@@ -229,6 +229,12 @@ def test_pooling(cluster):
         assert "terminating connection" in machine.run("psql -X || true", own)
 
 
+def test_defined_databases(cluster):
+    names, users = blocks_of(ROOT / "docs/defined-databases.md")
+    machine = AdminHost(cluster)
+    machine.run_block(f"{names}\n{users}")
+
+
 def test_reading_your_writes(cluster):
     settings = "\n".join(blocks_of(ROOT / "docs/reading-your-writes.md"))
     machine = AdminHost(cluster, settings)
