@@ -43,7 +43,7 @@ struct database_definition {
     /// These three are not inherited from the parameters, which belong to the managed cluster.
     std::string auth_user;
     std::string auth_query;
-    std::string auth_dbname;  ///< A defined name, or else a database on `hosts`.
+    std::string auth_dbname;  ///< See lookup_hosts_of().
     /// The settings with which sessions start, unless their clients give other values.
     std::vector<std::pair<std::string, std::string>> settings;
 

@@ -57,8 +57,11 @@ private:
 
 slot_limits defined_slot_limits_of(const settings_ptr& settings)
 {
+    // Clients can invent user names, each of which has a pool.
+    constexpr std::size_t unauthenticated_count_max = 20;
     return {.count_max = std::numeric_limits<std::int32_t>::max(),
             .queue_count_max = static_cast<std::size_t>(settings->query_wait_queue_max),
+            .unauthenticated_count_max = unauthenticated_count_max,
             .of_definitions = std::bind_front(&defined_limits::of,
                                               std::make_shared<const defined_limits>(settings))};
 }
@@ -114,7 +117,7 @@ void cluster_set::open(std::string definition, std::function<void()> done)
             if (!found || found->name != name) return done();
             auto& cluster = defined_[name];
             if (!cluster)
-                cluster = std::make_unique<defined_cluster>(process_, name, paused_defined_);
+                cluster = std::make_unique<defined_cluster>(process_, name, paused_for(name));
             cluster->open(done);
         });
 }
@@ -232,14 +235,20 @@ void cluster_set::publish_paused()
             managed.insert(pool_name_of(name));
     }
     managed_.set_paused(shared_names(std::move(managed)));
-    paused_defined_ = shared_names(paused_);
-    for (const auto& [name, each] : defined_) {
-        // A cluster that knows of a pause gives up some optimizations.
-        const bool is_concerned = name == config::database_definition::fallback_name ||
-                                  paused_.contains(name) || paused_.contains(std::string{});
-        if (is_concerned || each->pools().paused())
-            each->pools().set_paused(is_concerned ? paused_defined_ : nullptr);
-    }
+    for (const auto& [name, each] : defined_) each->set_paused(paused_for(name));
+}
+
+/// Leaves out the names of other clusters, because a cluster with a pause is slower.
+paused_databases cluster_set::paused_for(const std::string& definition) const
+{
+    auto names = paused_;
+    std::erase_if(names, [&](const std::string& name) {
+        if (name.empty() || name == definition) return false;
+        if (definition != config::database_definition::fallback_name) return true;
+        const auto own = config::definition_of(*process_.settings, name);
+        return !own || !own->is_fallback();
+    });
+    return shared_names(std::move(names));
 }
 
 awaitable<bool> cluster_set::wait_until_unused(std::string name, std::function<bool()> is_wanted)

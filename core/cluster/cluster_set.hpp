@@ -56,6 +56,7 @@ private:
     std::vector<cluster_pools*> pools_of(const std::string& name);
     void set_paused(const std::string& name, bool is_paused);
     void publish_paused();
+    paused_databases paused_for(const std::string& definition) const;
     void leave_database(const std::vector<config::server_host>& hosts, const std::string& database);
     bool is_managed(const ha::socket_address& address) const;
 
@@ -64,7 +65,6 @@ private:
     login_rules_ptr login_;  // until reconfigure()
     std::map<std::string, std::unique_ptr<defined_cluster>> defined_;
     std::set<std::string> paused_;  // as the administrator has named them
-    paused_databases paused_defined_;
     std::set<std::string> disabled_;
     bool is_stopped_ = false;
 };

@@ -44,7 +44,7 @@ defined_cluster::defined_cluster(const process_parts& process, std::string name,
       updated_(process.control.get_executor(), clock::time_point::max())
 {
     pools_.links().set_primary(0);
-    pools_.set_paused(std::move(paused));
+    set_paused(std::move(paused));
     pools_.users().start();
 }
 
@@ -183,6 +183,25 @@ void defined_cluster::set_open(bool is_open)
     });
 }
 
+void defined_cluster::set_paused(paused_databases names)
+{
+    if (!names && !paused_) return;
+    paused_ = std::move(names);
+    std::set<std::string> all;
+    for (const auto& each : {paused_, pools_.paused()}) {
+        if (each) all.insert_range(*each);
+    }
+    const bool has_ended = !paused_ || paused_->size() < all.size();
+    pools_.set_paused(std::make_shared<const std::set<std::string>>(std::move(all)));
+    if (has_ended) process_.tasks.spawn([this] { return end_pauses(); });
+}
+
+awaitable<> defined_cluster::end_pauses()
+{
+    co_await update();
+    pools_.set_paused(paused_);
+}
+
 void defined_cluster::sweep(clock::time_point now)
 {
     if (!has_contexts_) return;
@@ -192,9 +211,7 @@ void defined_cluster::sweep(clock::time_point now)
         return;
     }
     pools_.sweep(*hosts_.view(), now);
-    // During a pause, an administrator may be pointing a host name at another server.
-    const bool is_due =
-        has_failed_connection_ || pools_.is_paused(name_) || now - resolved_at_ >= address_lifetime;
+    const bool is_due = has_failed_connection_ || now - resolved_at_ >= address_lifetime;
     if (is_due && !is_updating_) process_.tasks.spawn([this] { return update(); });
 }
 

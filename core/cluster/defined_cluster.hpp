@@ -46,6 +46,9 @@ public:
     /// Applies the process's present configuration, and resolves the hosts again. Returns when that
     /// has been posted to the workers.
     runtime::awaitable<> update();
+    /// A pause begins at once. It ends when the hosts have been resolved again, since a host name
+    /// may have been pointed at another server.
+    void set_paused(paused_databases names);
     void sweep(clock::time_point now);
     runtime::awaitable<> stop();
 
@@ -54,6 +57,7 @@ private:
     runtime::awaitable<> apply(settings_ptr configured, config::database_definition_ptr definition);
     settings_ptr derive_settings(const config::settings& configured,
                                  const config::database_definition_ptr& definition) const;
+    runtime::awaitable<> end_pauses();
     void publish();
     void set_open(bool is_open);
 
@@ -66,7 +70,8 @@ private:
     settings_ptr settings_;
     cluster_pools pools_;
     host_list hosts_;
-    host_list lookup_hosts_;  // for auth_query
+    host_list lookup_hosts_;   // for auth_query
+    paused_databases paused_;  // pools_ may have more, until end_pauses() has run
     std::uint32_t edition_ = 0;
     clock::time_point resolved_at_{};
     std::atomic<bool> has_failed_connection_{false};  // since then

@@ -2,6 +2,7 @@
 
 #include "config/parameters/definitions.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace pgtorii::core {
@@ -43,10 +44,14 @@ server_place link_home::place_for(const server_connection& link) const
     return place;
 }
 
-void link_home::note_failed_login(const pool& of) const
+void link_home::note_host(const pool& of, std::string_view host, bool has_answered) const
 {
-    if (of.family && settings->definition && !settings->definition->is_round_robin)
-        ++of.family->host_turn;
+    if (!of.family || !settings->definition || settings->definition->is_round_robin) return;
+    const auto& hosts = view->at(0).hosts;
+    const auto found = std::ranges::find(hosts, host, &ha::resolved_host::name);
+    if (found != hosts.end())
+        of.family->host_turn =
+            static_cast<std::size_t>(found - hosts.begin()) + (has_answered ? 0 : 1);
 }
 
 server_place link_home::place_of(const server_connection& link) const

@@ -50,8 +50,9 @@ public:
     /// Returns the endpoint for a new connection. Of several hosts, the one whose turn it is comes
     /// first.
     server_place place_for(const server_connection& link) const;
-    /// Passes the turn to the next host after a failed login, unless each connection does that.
-    void note_failed_login(const pool& of) const;
+    /// With load_balance_hosts=disable, makes the pool stay with a host that has answered, or leave
+    /// one that has not.
+    void note_host(const pool& of, std::string_view host, bool has_answered) const;
     /// Returns the endpoint of an open connection. A cancel request must reach the same server.
     server_place place_of(const server_connection& link) const;
     /// Delivers the SCRAM keys of a password for a server's salt: at once if they are cached, and

@@ -30,8 +30,11 @@ link_opener::link_opener(link_home& home, server_connection& link,
 
 link_opener::~link_opener()
 {
-    // Also after a timeout, which only the owner knows about.
-    if (outcome_.what == opening::outcome::unreachable) home_.note_failed_login(*pool_);
+    // Only the owner knows about a timeout. A client that leaves sooner says nothing about the
+    // host.
+    constexpr std::chrono::seconds timeout_min{1};
+    if (!is_over_ && !is_connected() && home_.loop.now() - began_ >= timeout_min)
+        home_.note_host(*pool_, dial_->host(), false);
 }
 
 link_opener::step link_opener::go_on()
@@ -52,6 +55,8 @@ link_opener::step link_opener::go_on()
         if (!attempts_ || !must_log_in_again()) break;
         is_closing_ = true;
     }
+    is_over_ = true;
+    home_.note_host(*pool_, dial_->host(), outcome_.what != opening::outcome::unreachable);
     if (outcome_.rejects_user() && link_.node() == home_.view->primary)
         home_.links.retire(*link_.owning_pool());
     note_password();

@@ -95,7 +95,9 @@ private:
     std::optional<login_attempts> attempts_;
     bool is_for_new_session_ = false;
     credential_ptr newest_password_;  // once it has been tried in place of the pool's own
+    const clock::time_point began_ = home_.loop.now();
     bool has_begun_ = false;
+    bool is_over_ = false;
     bool is_closing_ = false;  // the connection is being closed before the next attempt
 };
 

@@ -75,7 +75,10 @@ void pool_budget::apply_limits(const pool_accounts& pool, budget_account& to) co
 void pool_budget::set_limits(slot_limits limits)
 {
     limits_ = std::move(limits);
-    unauthenticated_->count_max = std::max<std::size_t>(1, limit_of_server(primary_budget) / 4);
+    unauthenticated_->count_max =
+        limits_.unauthenticated_count_max > 0
+            ? limits_.unauthenticated_count_max
+            : std::max<std::size_t>(1, limit_of_server(primary_budget) / 4);
     std::vector<budget_limit*> awaited;
     for (auto& queues : queues_) {
         for (auto& queue : queues) {

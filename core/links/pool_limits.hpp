@@ -26,6 +26,8 @@ struct slot_limits {
     std::unordered_map<std::string, std::size_t> database_limits{};
     /// The limits of individual nodes, by ID.
     std::unordered_map<int, std::size_t> node_limits{};
+    /// The limit on slots of unauthenticated clients. Zero means a quarter of the primary's.
+    std::size_t unauthenticated_count_max = 0;
     /// Set for defined names, where it replaces the limits of pools, users and databases. All pools
     /// of a user and a name then share one pool limit.
     std::function<defined_pool_limits(const std::string& user, const std::string& name)>

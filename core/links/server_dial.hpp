@@ -54,7 +54,7 @@ public:
     const ha::socket_address& address() const { return place_.addresses[next_ - 1]; }
     const std::string& host() const
     {
-        return place_.hosts.empty() ? place_.host : place_.hosts[next_ - 1];
+        return place_.hosts.empty() || next_ == 0 ? place_.host : place_.hosts[next_ - 1];
     }
 
 private:

@@ -174,7 +174,12 @@ awaitable<> user_directory::serve()
             // The timer may have expired just as its lookup ended.
             if (!canceled && stall_.expiry() <= clock::now()) on_stall(user);
         });
-        if (std::exchange(database_, user.database) != user.database) close_channel();
+        if (std::exchange(database_, user.database) != user.database) {
+            close_channel();
+            // Anybody can name a database that refuses connections. That must not make other
+            // lookups fall back to the cache.
+            reconnect_at_ = {};
+        }
         is_looking_up_ = true;
         const auto facts = co_await look_up(user);
         is_looking_up_ = false;

@@ -292,7 +292,8 @@ std::optional<session_process> client_session::as_process() const
                                 client.wants_cancel && !session_.idle_time.is_counting(),
                             .servers_id = client.cluster().servers_id()};
     for (const auto& server : session_.checkout.connections) {
-        process.backend_pids[server->node()] = server->backend_pid;
+        if (session_.checkout.is_on_known_server(*server))
+            process.backend_pids[server->node()] = server->backend_pid;
         if (!server->ledger.is_idle() && session_.has_work() &&
             server->node() == session_.work().progress.node())
             process.active_node = server->node();

@@ -343,7 +343,9 @@ void learn_parameter_types(const client& client, const prepared_statement& state
                            std::span<const std::byte> description)
 {
     if (!statement.infers_types) return;
+    // A defined name may be moved to a logical copy.
     const bool have_same_oids =
+        !client.is_defined() &&
         client.settings->backend_clustering_mode != config::clustering_mode::logical_replication;
     statement.inferred.learn(description, statement.declared_types, have_same_oids);
 }

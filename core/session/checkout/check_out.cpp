@@ -44,11 +44,20 @@ void report_lost_connection(session_state& session, server_connection& server)
     if (situation.in_transaction) lose_transaction(session);
 }
 
-/// Waits for a primary, or for any standby if `is_read`. Returns false if there is none by `until`.
+/// Returns true if a PAUSE has begun while the request waited for a pool slot or a server. It may
+/// have returned already, since the session has no connection.
+bool is_overtaken_by_pause(const session_state& session)
+{
+    return session.transaction.status() == 'I' && session.checkout.is_blocked_by_pause();
+}
+
+/// Waits for a primary, for any standby if `is_read`, or for a pause. Returns false if there is
+/// none by `until`.
 task<bool> wait_for_server(session_state& session, clock::time_point until, bool is_read)
 {
-    std::function<bool()> stop_condition;
-    if (is_read) stop_condition = [&session] { return fallback_standby(session) >= 0; };
+    std::function<bool()> stop_condition = [&session, is_read] {
+        return is_overtaken_by_pause(session) || (is_read && fallback_standby(session) >= 0);
+    };
     co_return co_await session.checkout.wait_for_primary(until, std::move(stop_condition));
 }
 
@@ -121,8 +130,8 @@ protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outag
     return error;
 }
 
-/// Waits for a server and sets the node of `route`. Returns false if there is none; the client has
-/// then received an error.
+/// Waits for a server and sets the node of `route`, unless a pause begins. Returns false if there
+/// is none; the client has then received an error.
 task<bool> find_server(session_state& session, request_route& route,
                        const connection_search& search)
 {
@@ -135,6 +144,7 @@ task<bool> find_server(session_state& session, request_route& route,
         session.client.refuse(with_outage(search.last_error, session.cluster().view->outage));
         co_return false;
     }
+    if (is_overtaken_by_pause(session)) co_return true;
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
     route.node = session.checkout.main_node();
     if (session.transaction.is_in_request()) session.transaction.move_request(route.node);
@@ -514,6 +524,16 @@ task<server_connection*> prepare_connection(session_state& session, request_rout
                              .is_read = is_read_for_any_standby(route.choice.reason)};
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
+        if (is_overtaken_by_pause(session)) [[unlikely]] {
+            checkout.release_unused_pool_slots();
+            co_await checkout.wait_for_resume();
+            if (client.wants_cancel) {
+                client.refuse({});
+                co_return nullptr;
+            }
+            search.until = session.now() + client.settings->failover_hold_timeout;
+            continue;
+        }
         if (ends_for_new_primary(session, route.node)) co_return nullptr;
         if (!checkout.has_pool_slot_for(route.node)) {
             if (!has_taken_pool_slot(client, co_await take_slot(session, route))) co_return nullptr;

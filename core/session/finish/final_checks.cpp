@@ -161,7 +161,8 @@ task<> wait_for_signal(session_state& session, server_connection* server,
         if (!target || (!signal.terminates && !target->is_canceling)) break;
         // In a transaction, a failure of the query would abort the client's work.
         if (signal.terminates && server && server->status == 'I' && server->ledger.is_idle()) {
-            if (const auto pid = target->backend_pid(server->node()); pid != 0)
+            const auto pid = target->backend_pid(server->node());
+            if (pid != 0 && session.checkout.is_on_known_server(*server))
                 co_await terminate_process(session, *server, pid, signal.timeout);
             server = nullptr;
         }

@@ -229,6 +229,14 @@ public:
     {
         return !cluster_->view->is_valid(server.node(), server.node_generation);
     }
+    /// Returns false if other connections to its node may lead to another server, where its process
+    /// ID means something else.
+    bool is_on_known_server(const server_connection& server) const
+    {
+        const auto& view = *cluster_->view;
+        return !client_.is_defined() ||
+               (view.at(0).hosts.size() == 1 && view.is_current(0, server.node_generation));
+    }
     bool has_dead_connection() const;
     /// Inspects a ParameterStatus. A standby that reports its promotion is probed at once.
     void note_role(int node, std::string_view parameter, std::string_view value) const;

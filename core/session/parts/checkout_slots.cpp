@@ -19,6 +19,7 @@ constexpr std::chrono::seconds long_wait{2};
 /// The minimum interval between such notices. In an overloaded pool, a notice for each statement
 /// would add to the load.
 constexpr std::chrono::seconds long_wait_reminder{60};
+constexpr std::chrono::milliseconds reserve_retry_pause{250};
 
 /// The message texts for each kind of connection limit.
 struct limit_text {
@@ -347,7 +348,8 @@ task<checkout::pool_slot_outcome> checkout::wait_for_pool_slot(int budget, bool 
     bool is_decided = false;
     const auto has_ended = [&](std::uint32_t events) {
         if (reserve.has_passed()) {
-            reserve.disarm();
+            // The limit of the user or the database may be the one that is reached for now.
+            cluster_->loop.arm(reserve, reserve_retry_pause);
             cluster_->links.open_reserve(*waiting_);
         }
         // The event may be left over from an earlier wait that was abandoned.

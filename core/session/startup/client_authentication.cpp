@@ -34,6 +34,11 @@ config::hba_replication replication_of(const protocol::startup_result& asked)
     return config::hba_replication::none;
 }
 
+bool can_look_up_roles(const client& client)
+{
+    return !client.is_defined() || !client.settings->auth_user.empty();
+}
+
 /// A directory that takes longer is as good as none: half of the usual authentication_timeout.
 constexpr std::chrono::seconds ldap_time_limit{30};
 
@@ -274,9 +279,7 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
 {
     user_facts found{.credential = rules.find(client_.user()), .roles = {}};
     const bool has_question = !found.credential && !client_.settings->auth_query.empty();
-    if (!has_question && !rules.names_roles) co_return found;
-    // The servers of a paused name may be down, or about to be replaced.
-    if (client_.is_defined()) co_await wait_while_paused();
+    if (!has_question && !(rules.names_roles && can_look_up_roles(client_))) co_return found;
     const auto database = [this] { return std::string{client_.database()}; };
     const auto give_up = worker_.loop.now() + user_wait_limit;
     user_facts_ptr told;
@@ -315,18 +318,19 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
 {
     const auto peer = config::ip_address::parse(client_.peer_host);
     std::string name;
-    config::hba_question question{
-        .is_local = !peer,
-        .is_encrypted = client_.socket.tls() != nullptr,
-        .peer = peer.value_or(config::ip_address{}),
-        .database = asked.database,
-        .user = client_.pool->user,
-        .replication = replication_of(asked),
-        .peer_name = {},
-        .interfaces = rules.interfaces,
-        .is_in_role = [&roles](std::string_view role) -> std::optional<bool> {
-            return std::ranges::contains(roles, role);
-        }};
+    bool has_needed_roles = false;
+    config::hba_question question{.is_local = !peer,
+                                  .is_encrypted = client_.socket.tls() != nullptr,
+                                  .peer = peer.value_or(config::ip_address{}),
+                                  .database = asked.database,
+                                  .user = client_.pool->user,
+                                  .replication = replication_of(asked),
+                                  .peer_name = {},
+                                  .interfaces = rules.interfaces,
+                                  .is_in_role = [&](std::string_view role) -> std::optional<bool> {
+                                      has_needed_roles = true;
+                                      return std::ranges::contains(roles, role);
+                                  }};
     auto answer = rules.hba.match(question);
     if (answer.what == config::hba_answer::kind::needs_name) {
         const auto look_up = [peer = *peer] { return peer_name_of(peer); };
@@ -338,7 +342,8 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
         question.peer_name = name;
         answer = rules.hba.match(question);
     }
-    if (answer.record && answer.record->method != config::hba_method::reject)
+    const bool is_undecided = has_needed_roles && !can_look_up_roles(client_);
+    if (answer.record && answer.record->method != config::hba_method::reject && !is_undecided)
         co_return answer.record;
     const std::string host = question.is_local ? std::string{} : client_.peer_host;
     const protocol::hba_refusal refused{.host = host,
@@ -347,10 +352,13 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
                                         .is_encrypted = question.is_encrypted,
                                         .is_replication = question.replication ==
                                                           config::hba_replication::physical};
-    co_await refuse_login(protocol::refused_by_hba(refused),
-                          answer.record ? fmt::format("rejected by line {} of {}",
-                                                      answer.record->line, answer.record->file)
-                                        : "no matching entry");
+    co_await refuse_login(
+        protocol::refused_by_hba(refused),
+        is_undecided
+            ? "a record depends on the user's roles, and the database's definition has no auth_user"
+        : answer.record
+            ? fmt::format("rejected by line {} of {}", answer.record->line, answer.record->file)
+            : "no matching entry");
     co_return nullptr;
 }
 

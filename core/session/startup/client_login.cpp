@@ -158,6 +158,8 @@ std::string_view client_login::alias() const
 task<bool> client_login::authenticate(const protocol::startup_result& asked)
 {
     const auto& settings = *client_.settings;
+    // The servers of a paused name may be down, or about to be replaced.
+    if (client_.is_defined() && !settings.auth_query.empty()) co_await wait_while_paused();
     const bool is_allowed = config::is_database_allowed(settings, asked.database);
     const auto server_user = config::server_user_of(settings, asked.database);
     const bool has_hba = settings.enable_pool_hba;

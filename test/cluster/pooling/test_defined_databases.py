@@ -146,6 +146,19 @@ def test_connections_go_round_the_hosts_and_skip_one_that_is_down(cluster):
                 assert {int(each.one("BEGIN; SHOW port")) for each in sessions} == wanted
 
 
+def test_without_round_robin_a_pool_stays_with_the_host_that_answers(cluster):
+    primary, standby = cluster.servers
+    port = harness.hold_port()
+    with Relay("127.0.0.3", port, standby.port), contextlib.ExitStack() as stack, \
+            start(cluster, f"name=shop host=127.0.0.2,127.0.0.3 port={port} load_balance_hosts=disable") as gate:
+        def port_of_new_connection() -> int:
+            return int(stack.enter_context(gate.session(dbname="shop")).one("BEGIN; SHOW port"))
+
+        assert port_of_new_connection() == standby.port
+        with Relay("127.0.0.2", port, primary.port):
+            assert [port_of_new_connection() for _ in range(3)] == [standby.port] * 3
+
+
 def test_a_name_beside_the_managed_cluster_shares_nothing_with_it(cluster):
     with other_cluster() as other, start(cluster, on(other, "us"), is_managed=True, memory_cache_enabled="on",
                                          backend_pid_source="session") as gate:
@@ -207,6 +220,29 @@ def test_auth_query_runs_in_the_database_of_the_client_or_of_auth_dbname(cluster
             assert gate.one("SELECT current_database()", dbname="shop", user="ann", password="first") == "shop"
             assert "authentication failed" in login_error(gate, dbname="postgres", user="ann", password="first")
         assert gate.one("SELECT current_database()", dbname="indirect", user="ann", password="first") == "postgres"
+
+
+def test_a_missing_database_does_not_keep_an_old_password_valid(cluster):
+    primary = cluster.primary
+    with start(cluster, on(primary, "*", f"{LOOKUP} user=bob", dbname="")) as gate, wire.Wire(gate.port) as stranger:
+        assert gate.one("SELECT current_user", dbname="shop", user="ann", password="first") == "bob"
+        primary.run("ALTER ROLE ann PASSWORD 'changed'")
+        try:
+            stranger.send(wire.start_up(user="ann", database="absent"))
+            gate.log.wait_for("could not look up user")
+            assert "authentication failed" in login_error(gate, dbname="shop", user="ann", password="first")
+        finally:
+            primary.run("ALTER ROLE ann PASSWORD 'first'")
+
+
+def test_a_record_for_a_role_concerns_only_the_logins_that_reach_it(cluster):
+    with start(cluster, on(cluster.primary, "plain"), on(cluster.primary, "guarded"),
+               on(cluster.primary, "known", LOOKUP)) as gate:
+        gate.write_files({"pool_hba.conf": "host guarded,known +cy all reject\nhost all all all trust\n"})
+        gate.reload()
+        assert [gate.one("SELECT 1", dbname=name, user="bob") for name in ("plain", "known")] == [1, 1]
+        for name, user in (("known", "cy"), ("guarded", "cy"), ("guarded", "bob")):
+            assert "pool_hba.conf" in login_error(gate, dbname=name, user=user)
 
 
 # Sizes ---------------------------------------------------------------------------------------------------------------
@@ -309,6 +345,32 @@ def test_a_paused_name_moves_to_a_new_server_with_its_clients(cluster):
             assert not late.answer().error and late.query(WHERE).one == f"{other.port} shop2 app"
         assert [client.query(f"SHOW {name}").one for name in ("work_mem", "TimeZone")] == ["7MB", zone]
         assert gate.one("SHOW TimeZone", dbname="shop") == "Japan"
+
+
+def test_a_prepared_statement_gets_the_types_of_the_new_server(cluster):
+    cluster.primary.run("CREATE TYPE mood AS ENUM ('calm')", dbname="shop")
+    with other_cluster() as other, start(cluster, on(cluster.primary, "shop")) as gate, \
+            gate.wire(database="shop") as client:
+        other.run("CREATE TYPE mood AS ENUM ('calm')", dbname="shop")
+        assert not client.ask(wire.parse("SELECT mood 'calm' = $1", "s"), wire.describe_statement("s"), wire.SYNC).error
+        for server in (cluster.primary, other):
+            gate.reload(**numbered(on(server, "shop")))
+            assert client.ask(wire.bind("calm", statement="s"), wire.execute(), wire.SYNC).one == "t"
+
+
+def test_a_request_that_was_queued_before_a_pause_waits_for_its_end(cluster):
+    primary = cluster.primary
+    with start(cluster, on(primary, "shop"), on(primary, "busy"), max_user_connections=1) as gate, \
+            gate.wire(database="shop") as writer, gate.wire(database="busy") as holder:
+        console = Console(gate)
+        holder.query("BEGIN; SELECT 1")
+        writer.send(wire.query("INSERT INTO t VALUES (93)"))
+        harness.wait_until(lambda: any(each["state"] == "waiting" for each in console.ask("SHOW CLIENTS")), "it waits")
+        console.ask("PAUSE shop")
+        holder.query("COMMIT")
+        assert holder.query("SELECT count(*) FROM t WHERE i = 93").one == "0"
+        console.ask("RESUME shop")
+        assert writer.answer().tags == ["INSERT 0 1"]
 
 
 def test_the_catalog_of_the_old_server_is_not_used_for_the_new_one(cluster):
