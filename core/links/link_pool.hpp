@@ -4,6 +4,7 @@
 #include "core/links/pool_budget.hpp"
 #include "core/links/server_connection.hpp"
 #include "core/login/credential.hpp"
+#include "core/login/known_startups.hpp"
 #include "core/login/login_status.hpp"
 #include "core/settings/login_history.hpp"
 
@@ -211,6 +212,7 @@ public:
                                std::string_view alias = {}, std::uint32_t edition = 0);
     /// Returns true if there is a pool. Without one there is no connection and no session.
     bool has_pools() const;
+    known_startups& startups() { return startups_; }
 
     // Slots and the connections that they permit: link_pool_checkout.cpp. A turn is a slot of the
     // primary.
@@ -278,6 +280,8 @@ public:
     // Roles and defaults: link_pool_defaults.cpp
     /// Returns the pool of this family that new sessions join.
     std::shared_ptr<pool> current_of(const std::shared_ptr<pool>& of);
+    /// Returns the pool that differs from `of` only in its startup message.
+    std::shared_ptr<pool> counterpart_of(const pool& of, std::string_view packet);
     login_defaults_ptr defaults_of(const pool& of) const;
     login_defaults_ptr current_defaults(const pool& of) const;
     /// Records what a server would have given to a login that `began` then.
@@ -420,6 +424,7 @@ private:
     bool is_member_ = false;  // of shared_
     std::size_t extra_turn_count_ = 0;
     std::unordered_map<std::string, std::shared_ptr<pool>> pools_;
+    known_startups startups_;
     struct told_demand {
         challenge asked;
         clock::time_point at;

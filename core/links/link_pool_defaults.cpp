@@ -2,6 +2,8 @@
 
 #include "core/links/link_pool.hpp"
 
+#include "core/base/ascii.hpp"
+#include "protocol/startup.hpp"
 #include "routing/sql/mixed_hash.hpp"
 
 #include <algorithm>
@@ -56,6 +58,26 @@ std::shared_ptr<pool> link_pool::current_of(const std::shared_ptr<pool>& of)
 {
     const std::lock_guard guard{mutex_};
     return current_sibling(of);
+}
+
+std::shared_ptr<pool> link_pool::counterpart_of(const pool& of, std::string_view packet)
+{
+    auto found = find(packet, of.user, of.database, of.credential,
+                      of.name == of.database ? std::string_view{} : of.name, of.edition);
+    const std::lock_guard guard{mutex_};
+    auto& family = *found->family;
+    if (family.role_name.empty()) family.role_name = of.family->role_name;
+    if (!of.defaults || found->defaults_id == of.defaults_id) return found;
+    // A server shows the values of a startup message as if it had been configured with them.
+    const auto defaults = std::make_shared<login_defaults>(*of.defaults);
+    for (const auto& each : protocol::startup_settings(of.key))
+        defaults->configured.erase(lower_case(each.first));
+    if (!found->defaults) {
+        give_defaults(*found, defaults);
+        family.current = defaults;
+        family.current_id = defaults->id();
+    }
+    return sibling(*found, defaults);
 }
 
 login_defaults_ptr link_pool::defaults_of(const pool& of) const

@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/checkout/check_out.hpp"
+#include "core/session/checkout/common_pool.hpp"
 #include "core/session/checkout/deferred_begin.hpp"
 #include "core/session/failure/recovery.hpp"
 #include "core/session/failure/refusal.hpp"
@@ -116,6 +117,9 @@ task<> current_request::answer_commands()
 
 task<> current_request::check_out()
 {
+    if (session_.client.uses_common_pool && is_pending() && !suits_common_pool(session_, framing_))
+        [[unlikely]]
+        return check_out_in_own_pool();
     auto& route = result_.route;
     if (is_pending() && session_.transaction.is_deferred()) {
         if (end_deferred(session_, framing_))
@@ -137,6 +141,12 @@ task<> current_request::check_out()
     request.needs_no_settings = defers_begin_ && is_setting_up(session_);
     relay_.server = check_out_at_once(session_, framing_, route);
     return relay_.server ? use_connection() : wait_for_connection();
+}
+
+task<> current_request::check_out_in_own_pool()
+{
+    if (!co_await move_to_own_pool(session_)) result_.take(request_outcome::session_ended);
+    if (auto wait = check_out()) co_await wait;
 }
 
 task<> current_request::wait_for_connection()

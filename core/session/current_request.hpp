@@ -47,6 +47,7 @@ private:
     runtime::task<> wait_and_route();
     void adjust_for_setup();
     runtime::task<> answer_commands();
+    runtime::task<> check_out_in_own_pool();
     runtime::task<> wait_for_connection();
     runtime::task<> use_connection();
     runtime::task<> check_out_with_settings();

@@ -1,11 +1,13 @@
 #include "core/session/parts/checkout.hpp"
 
 #include "config/parameters/database_names.hpp"
+#include "core/base/ascii.hpp"
 #include "core/links/link_opener.hpp"
 #include "core/login/startup_rules.hpp"
 #include "core/session/worker/cluster_context.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/startup.hpp"
+#include "routing/sql/set_config.hpp"
 
 #include <algorithm>
 #include <array>
@@ -119,7 +121,7 @@ task<std::unique_ptr<server_connection>> checkout::make_connection(int node)
     }
 }
 
-/// Moves the session to a pool of its family that has other defaults.
+/// Moves the session to another pool of its user and database name.
 void checkout::join_pool(std::shared_ptr<pool> other)
 {
     const std::string application_name{client_.application_name()};
@@ -163,6 +165,46 @@ void checkout::follow_definition()
     join_pool(cluster_->links.find(
         protocol::startup_packet(old->user, database, parameters), old->user, database, credential,
         database == old->name ? std::string_view{} : old->name, cluster_->edition));
+    record_.settings.remember_namespace(nullptr);
+}
+
+void checkout::enter_common_pool(const protocol::startup_parameters& reported)
+{
+    const auto& startup = client_.login->startup;
+    if (!std::exchange(client_.uses_common_pool, true)) {
+        const auto own = client_.pool;
+        join_pool(cluster_->links.counterpart_of(*own, startup.common_packet(own->key)));
+    }
+    std::vector<routing::set_config_call> calls;
+    for (const auto& [name, value] : startup.movable) {
+        using enum routing::set_config_call::argument::kind;
+        auto& call = calls.emplace_back();
+        call.name = {.what = constant, .text = name};
+        call.value = {.what = constant, .text = value};
+        call.is_local = {.what = null};
+        // A login and a SET complete a partial DateStyle from different values.
+        for (const auto& [told_name, told_value] : reported) {
+            if (told_name == "DateStyle" && equals_ignoring_case(name, told_name))
+                call.value.text = told_value;
+        }
+    }
+    const auto assignments = routing::assignments_of(calls);
+    always_assert(assignments.size() == calls.size());
+    for (const auto& each : assignments) record_.settings.assigned(each);
+    record_.settings.committed();
+    for (const auto& [name, value] : reported) (void)client_.change_parameter(name, value, value);
+}
+
+void checkout::leave_common_pool()
+{
+    always_assert(connections.empty() && client_.uses_common_pool);
+    cluster_->links.startups().note_departure(client_.startup_key(), cluster_->loop.now());
+    // Only the common pool knows which other values the client was told at its login.
+    if (client_.is_logged_in) follow_definition();
+    const auto common = client_.pool;
+    const auto packet = client_.login->startup.own_packet(common->key);
+    join_pool(cluster_->links.counterpart_of(*common, packet));
+    client_.uses_common_pool = false;
     record_.settings.remember_namespace(nullptr);
 }
 

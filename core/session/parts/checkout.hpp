@@ -260,6 +260,13 @@ public:
     /// Caches the startup parameters of a successful login for the pool's next clients.
     void cache_startup_parameters(welcome startup);
 
+    /// Makes the movable startup parameters recorded settings, and joins the common pool unless the
+    /// client has logged in there. `reported` has those that it got in ParameterStatus messages.
+    void enter_common_pool(const protocol::startup_parameters& reported);
+    /// Joins the pool that has those parameters in its key. Their recorded settings stay, and are
+    /// harmless there. The session must have no connection and no pool slot.
+    void leave_common_pool();
+
     // Nodes: checkout.cpp
     /// Avoids an unreachable node until the cluster's state changes.
     void avoid(int node);

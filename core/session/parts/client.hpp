@@ -6,6 +6,7 @@
 #include "core/links/link_pool.hpp"
 #include "core/links/pending_output.hpp"
 #include "core/links/server_connection.hpp"
+#include "core/login/startup_rules.hpp"
 #include "core/runtime/log/log.hpp"
 #include "core/runtime/loop/deadlines.hpp"
 #include "core/runtime/loop/event_set.hpp"
@@ -115,7 +116,8 @@ public:
     client_slot slot = client_slot::none;
     bool is_logged_in = false;
     bool is_superuser = false;
-    bool is_replication = false;  ///< Bytes pass through unchanged.
+    bool is_replication = false;    ///< Bytes pass through unchanged.
+    bool uses_common_pool = false;  ///< The key of `pool` lacks login_names::startup.movable.
     config::pool_mode mode = config::pool_mode::session;
     /// How the client's SQL is parsed. After a SET that the server has yet to report, the rules are
     /// stricter than `reported_text_rules`, so that they hold for any value.
@@ -145,10 +147,17 @@ public:
         std::string application;
         std::shared_ptr<core::pool> own_pool{};        ///< The login role's pool, for role checks.
         config::database_definition_ptr definition{};  ///< As it was at the login.
+        startup_split startup{};
     };
     std::unique_ptr<const login_names> login;  ///< Null if the servers get the same names.
     /// Returns true if the client's database name has its own servers.
     bool is_defined() const { return login && login->definition; }
+    /// Identifies the client's movable startup parameters in known_startups. Requires `login`.
+    std::string startup_key() const
+    {
+        return std::to_string(pool->edition) +
+               protocol::startup_packet(login->user, login->database, login->startup.movable);
+    }
     std::string_view login_user() const { return login ? login->user : user(); }
     std::string_view login_database() const { return login ? login->database : database(); }
     std::string_view login_application() const

@@ -4,6 +4,7 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/possible_effects.hpp"
+#include "core/session/checkout/common_pool.hpp"
 #include "core/session/checkout/setup_steps.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/request/pipeline.hpp"
@@ -227,6 +228,7 @@ bool examine_next(session_state& session, server_connection& server, const reque
                                                      framing.type != request_framing::kind::query));
     next.choice = route.choice;
     if (work.request.question || route.choice.target == routing::target::local) return false;
+    if (session.client.uses_common_pool && !suits_common_pool(session, framing)) return false;
     if (route.node != server.node() || must_wait(session, route)) {
         if (!pipeline.forces_primary_reads()) return false;
         next.choice = {routing::target::primary, routing::reason::multi_statement};

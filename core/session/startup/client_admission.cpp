@@ -271,6 +271,13 @@ task<opening> client_login::open_login_connection(bool relays)
 task<std::optional<opening>> client_login::open_unless_cached(login_need need, bool relays,
                                                               clock::duration waited)
 {
+    // A client whose authentication is relayed keeps that connection, so it must have its
+    // parameters.
+    if (relays && client_.uses_common_pool) {
+        auto outcome = co_await open_unless_cached(need, false, waited);
+        if (!outcome || outcome->what != opening::outcome::challenged) co_return outcome;
+        join_own_pool();
+    }
     co_await wait_while_paused();
     auto& pool = client_.cluster().links;
     const bool is_unauthenticated = relays && !client_.pool->credential;

@@ -1,6 +1,7 @@
 #include "core/session/startup/client_login.hpp"
 
 #include "config/parameters/database_names.hpp"
+#include "core/base/ascii.hpp"
 #include "core/base/counted.hpp"
 #include "core/login/client_application.hpp"
 #include "core/login/peer_name.hpp"
@@ -8,6 +9,7 @@
 #include "ha/client/password_source_io.hpp"
 #include "protocol/login_errors.hpp"
 
+#include <algorithm>
 #include <utility>
 
 // Runs a client's login, from the startup message to the first ReadyForQuery.
@@ -49,13 +51,6 @@ task<bool> client_login::log_in()
 
     client_.is_replication = asked.is_replication();
     if (!co_await select_cluster(asked)) co_return false;
-    if (client_.settings->definition)
-        asked.parameters =
-            parameters_for_definition(*client_.settings, std::move(asked.parameters));
-    if (client_.is_replication) {
-        const bool is_physical = asked.replication == protocol::replication_mode::physical;
-        asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
-    }
     join_pool(asked);
     if (client_.settings->log_hostname) co_await resolve_peer_name();
     const auto key = worker_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
@@ -82,6 +77,7 @@ task<bool> client_login::log_in()
     wait_.note_success();
     client_.is_logged_in = !client_.is_over();
     client_.is_served = client_.is_logged_in && !client_.is_replication;
+    if (client_.is_logged_in && moved_values_) checkout_.enter_common_pool(*moved_values_);
     co_return client_.is_logged_in;
 }
 
@@ -112,9 +108,15 @@ task<bool> client_login::select_cluster(const protocol::startup_result& asked)
 }
 
 /// Makes the client one of the pool that its startup message leads to, under its own user name.
-void client_login::join_pool(const protocol::startup_result& asked)
+void client_login::join_pool(protocol::startup_result& asked)
 {
     const auto& settings = *client_.settings;
+    auto split =
+        settings.definition ? apply_startup_rules(settings, asked.parameters) : startup_split{};
+    if (client_.is_replication) {
+        const bool is_physical = asked.replication == protocol::replication_mode::physical;
+        asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
+    }
     const bool is_for_console =
         !client_.is_replication && asked.database == settings.console_database;
     const auto database =
@@ -128,8 +130,13 @@ void client_login::join_pool(const protocol::startup_result& asked)
     };
     if (adds_host || database != asked.database || !settings.server_user_list.empty() ||
         settings.definition) {
-        client_.login = std::make_unique<const client::login_names>(client::login_names{
-            asked.user, asked.database, std::string{name_in(packet)}, {}, settings.definition});
+        client_.login = std::make_unique<const client::login_names>(
+            client::login_names{asked.user,
+                                asked.database,
+                                std::string{name_in(packet)},
+                                {},
+                                settings.definition,
+                                std::move(split)});
     }
     if (adds_host) {
         packet = protocol::startup_packet(
@@ -145,6 +152,64 @@ void client_login::join_pool(const protocol::startup_result& asked)
     for (const auto& [name, value] : protocol::startup_settings(packet)) {
         if (name != "is_superuser") client_.note_parameter(name, value);
     }
+    if (!client_.is_defined() || client_.login->startup.movable.empty() || client_.is_replication)
+        return;
+    // Only a login with these parameters can show whether they are valid, and how they read.
+    auto& links = client_.cluster().links;
+    const auto now = worker_.loop.now();
+    moved_values_ =
+        links.startups().find(client_.startup_key(), now - settings.auth_cache_expire, now);
+    if (!moved_values_) return;
+    client_.join(links.find(client_.login->startup.common_packet(packet), asked.user, database, {},
+                            alias, client_.pool->edition),
+                 name_in(packet));
+    client_.uses_common_pool = true;
+}
+
+/// Returns true if the client has movable startup parameters, and is not bound to a connection.
+bool client_login::may_use_common_pool() const
+{
+    return client_.is_defined() && !client_.login->startup.movable.empty() &&
+           !client_.is_replication && checkout_.shares_connections() &&
+           client_.settings->connection_cache && !is_template_database(client_.database()) &&
+           std::ranges::none_of(checkout_.connections, [](const auto& server) {
+               return server->residue.has(residue::login_trigger);
+           });
+}
+
+/// Continues a login that began at the common pool in the client's own pool.
+void client_login::join_own_pool()
+{
+    release_waiters();
+    checkout_.close();
+    checkout_.release_pool_slots();
+    checkout_.leave_common_pool();
+    moved_values_.reset();
+}
+
+/// Returns the welcome for a client that may use the common pool, and sets moved_values_ if it is
+/// to.
+welcome client_login::welcome_for_client(const welcome& of_pool)
+{
+    welcome told{.parameters = of_pool.parameters, .told_at = of_pool.told_at};
+    if (moved_values_) {
+        for (auto& [name, value] : told.parameters) {
+            for (const auto& own : *moved_values_) {
+                if (own.first == name) value = own.second;
+            }
+        }
+        return told;
+    }
+    auto reported = told.parameters;
+    std::erase_if(reported, [this](const auto& each) {
+        return std::ranges::none_of(client_.login->startup.movable, [&each](const auto& own) {
+            return equals_ignoring_case(own.first, each.first);
+        });
+    });
+    if (client_.cluster().links.startups().note_accepted(client_.startup_key(), reported,
+                                                         told.told_at, worker_.loop.now()))
+        moved_values_ = std::move(reported);
+    return told;
 }
 
 /// Empty: the client has named the database itself.
@@ -256,9 +321,11 @@ void client_login::enter_console(const cancel_key& key)
 /// welcome is his too; else one is asked.
 task<bool> client_login::enter(const cancel_key& key)
 {
-    while (checkout_.connections.empty()) {
-        const auto known = co_await find_cached_login();
+    for (;;) {
+        if (client_.uses_common_pool && !may_use_common_pool()) join_own_pool();
         if (!checkout_.connections.empty()) break;
+        const auto known = co_await find_cached_login();
+        if (!checkout_.connections.empty()) continue;
         if (known) {
             if (client_.is_timed_out() && !client_.is_over())
                 client_.send_fatal(protocol::authentication_late());
@@ -378,7 +445,10 @@ bool client_login::admit(const welcome& told, const cancel_key& key,
     const auto limit = worker_.services.clients.add(*worker_.settings, user, database);
     if (!limit) {
         client_.slot = client_slot::counted;
-        send_startup_messages(told, key, notices);
+        if (may_use_common_pool())
+            send_startup_messages(welcome_for_client(told), key, notices);
+        else
+            send_startup_messages(told, key, notices);
         return !client_.is_over();
     }
     watch_role(told);  // the pool may cache this login

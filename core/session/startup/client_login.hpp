@@ -81,7 +81,10 @@ private:
 
     runtime::task<bool> log_in();
     runtime::task<bool> select_cluster(const protocol::startup_result& startup);
-    void join_pool(const protocol::startup_result& startup);
+    void join_pool(protocol::startup_result& startup);
+    bool may_use_common_pool() const;
+    void join_own_pool();
+    welcome welcome_for_client(const welcome& of_pool);
     std::string_view alias() const;
     runtime::task<bool> authenticate(const protocol::startup_result& startup);
     void become_server_user(const std::string& user);
@@ -181,6 +184,8 @@ private:
     worker_context& worker_;
     checkout& checkout_;
     std::optional<login_queue::entry> queued_;
+    /// The reported values of the movable parameters, if the session is to use the common pool.
+    std::optional<protocol::startup_parameters> moved_values_;
     client_wait wait_{client_};
     scoped_timeout timeout_{client_};  // authentication_timeout
     bool needs_server_check_ = false;  // only a server can verify the password
