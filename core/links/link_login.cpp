@@ -3,11 +3,13 @@
 #include "core/links/link_pool.hpp"
 #include "core/runtime/tls/tls_stream.hpp"
 #include "ha/view/error.hpp"
+#include "ha/view/number_text.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 #include "protocol/server_refusal.hpp"
 #include "protocol/startup.hpp"
+#include "routing/catalog/catalog_rows.hpp"
 
 #include <fmt/format.h>
 
@@ -126,6 +128,7 @@ link_login::step link_login::fail(std::string_view why)
 link_login::step link_login::on_message(char type)
 {
     const auto body = message_.subspan(protocol::frame_header::size);
+    if (awaits_identity_) return on_identity_answer(type, body);
     if (awaits_defaults_ || awaits_other_ || identity_.is_running())
         return on_own_answer(type, body);
     switch (type) {
@@ -189,6 +192,12 @@ link_login::step link_login::on_ready()
         }
         if (identity_.failure()) return on_unverified();
     }
+    awaits_identity_ = std::exchange(must_identify_, false) && link_.major_version > 0;
+    if (awaits_identity_) {
+        answer_.query(fmt::format("SET LOCAL statement_timeout = 0; SET LOCAL TRANSACTION "
+                                  "ISOLATION LEVEL READ COMMITTED; SELECT {}",
+                                  ha::server_identity_sql));
+    }
     if (attempts_ && !query_)
         query_ = &attempts_->begin_query(link_.residue.has(residue::client_secret));
     awaits_defaults_ = query_ && query_->is_due() && link_.major_version > 0;
@@ -196,7 +205,7 @@ link_login::step link_login::on_ready()
     const auto count_before = question_count_;
     ask_about_server();
     awaits_other_ = question_count_ > count_before;
-    if (awaits_defaults_ || awaits_other_) return step::answer;
+    if (awaits_identity_ || awaits_defaults_ || awaits_other_) return step::answer;
     link_.status = 'I';
     link_.residue.remove(residue::unfinished_login);
     outcome_.what = opening::outcome::ready;
@@ -256,6 +265,30 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
         query_->finish();
         return awaits_other_ ? step::need_more : on_ready();
     default: return fail("server sent an unexpected message during connection startup");
+    }
+}
+
+link_login::step link_login::on_identity_answer(char type, std::span<const std::byte> body)
+{
+    switch (type) {
+    case 'D': {
+        std::array<std::string_view, 1> row;
+        if (!routing::read_row(body, row)) return fail("server sent a malformed message");
+        link_.server_identity = ha::number_from<std::uint64_t>(row[0], 16).value_or(0);
+        return step::need_more;
+    }
+    case 'E': {
+        const auto said = protocol::read_error(body);
+        if (said.is_fatal()) return fail(said.to_error().message);
+        // Only a missing privilege or function makes the server pass for the one that is sampled.
+        constexpr std::uint64_t no_server = 1;
+        link_.server_identity = said.sqlstate.value_or("").starts_with("42") ? 0 : no_server;
+        return step::need_more;
+    }
+    case 'Z':
+        awaits_identity_ = false;
+        return awaits_defaults_ || awaits_other_ ? step::need_more : on_ready();
+    default: return on_own_answer(type, body);
     }
 }
 

@@ -42,6 +42,8 @@ public:
     void use(credential_ptr secret) { secret_ = std::move(secret); }
     /// Has the check precede all other queries. Call it before feed().
     void verify(const ha::identity_check& check) { identity_ = check; }
+    /// Has the login find server_connection::server_identity. Call it before feed().
+    void identify_server() { must_identify_ = true; }
     void feed(std::span<const std::byte> received);
     step next();
     /// Has the login followed by the query of `attempts`. Call it before feed().
@@ -62,6 +64,7 @@ private:
     step on_unverified();
     void ask_about_server();
     step on_own_answer(char type, std::span<const std::byte> body);
+    step on_identity_answer(char type, std::span<const std::byte> body);
     step on_challenge(std::span<const std::byte> body);
     step prove(const protocol::authentication_message& asked);
     step on_unprovable(const protocol::authentication_message& asked);
@@ -82,7 +85,10 @@ private:
     ha::identity_check identity_;
     login_attempts* attempts_ = nullptr;
     login_query* query_ = nullptr;
-    bool awaits_defaults_ = false;  // that answer comes first
+    bool must_identify_ = false;
+    // The answers come in this order.
+    bool awaits_identity_ = false;
+    bool awaits_defaults_ = false;
     bool awaits_other_ = false;
     std::span<const std::byte> message_;
     protocol::login_proof proof_;

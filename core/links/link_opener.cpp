@@ -114,6 +114,11 @@ link_opener::step link_opener::advance_connect()
     runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);
     login_.emplace(link_, user_, relays_challenges_);
     login_->verify(identity_);
+    // WAL positions are sampled only from the standbys of the managed cluster.
+    const auto& settings = *home_.settings;
+    if (link_.node() != home_.view->primary && !settings.definition &&
+        settings.backend_clustering_mode == config::clustering_mode::streaming_replication)
+        login_->identify_server();
     login_->use(secrets_.current);
     if (attempts_) login_->ask_defaults(*attempts_);
     link_.send(std::as_bytes(std::span{attempts_ ? attempts_->packet() : packet_}));

@@ -136,6 +136,8 @@ public:
     std::uint64_t generation = 0;  ///< See link_pool::renew.
     /// ha::node_view::generation_max when it was opened.
     std::uint32_t node_generation = UINT32_MAX;
+    /// For a standby, the value of ha::server_identity_sql. Zero if the user may not read it.
+    std::uint64_t server_identity = 0;
     std::string host;  ///< Set for a defined name, which may have several.
     clock::time_point connected_at{};
     /// By server_lifetime, less up to a tenth, so that connections of one moment end one after the

@@ -84,6 +84,12 @@ bool causal_board::has_replayed(int node, std::uint64_t ticket)
     return cell.replayed.load() >= ticket;
 }
 
+bool causal_board::speaks_for(int node, std::uint64_t server) const
+{
+    const auto reporter = nodes_.at(static_cast<std::size_t>(node)).server.load();
+    return reporter == server || reporter == 0 || server == 0;
+}
+
 causal_board::progress causal_board::progress_of(int node) const
 {
     const auto& cell = nodes_.at(static_cast<std::size_t>(node));

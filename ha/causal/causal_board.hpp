@@ -73,6 +73,10 @@ public:
     std::uint64_t last_write(std::size_t database, std::span<const std::uint32_t> tables) const;
     /// Returns false if that is unknown, as it always is for the primary.
     bool has_replayed(int node, std::uint64_t ticket);
+    /// Returns true if all that was published for a node so far holds for `server`, a
+    /// wal_position::server. An address may lead to several. Call it after has_replayed(). An
+    /// unidentified server is assumed to be the only one.
+    bool speaks_for(int node, std::uint64_t server) const;
 
     struct progress {
         std::uint64_t replayed = 0;  ///< The newest ticket that the standby has replayed.
@@ -113,6 +117,12 @@ public:
     std::uint64_t add_ticket() { return requested_.fetch_add(1) + 1; }
     void publish(int node, const progress& made);
     void publish(const primary_sample& newest);
+    /// Must precede that server's progress. It must have replayed every ticket that was published
+    /// for the node before.
+    void publish_server(int node, std::uint64_t server)
+    {
+        nodes_.at(static_cast<std::size_t>(node)).server = server;
+    }
     std::uint64_t hurried_ticket() const { return hurried_.load(); }
     /// Return true if want(), add_waiter() or has_replayed() was called since the last call.
     bool take_want() { return wanted_.exchange(false); }
@@ -133,6 +143,7 @@ public:
 private:
     using number = std::atomic<std::uint64_t>;
     struct node_cell {
+        number server{0};
         number replayed{0};
         number sampled{0};
         number lsn{0};

@@ -234,6 +234,14 @@ void causal_sampler::publish(int node)
         made.lag = history_.lag_of(made.replayed, at.answered.time);
         if (std::exchange(at.ticket, made.replayed) < made.replayed)
             at.hurried_interval = hurried_poll;
+        // A read may have been routed by the position of the previous server, so another one counts
+        // only once it has as much.
+        if (at.position.server != at.server && made.replayed >= at.promised) {
+            at.server = at.position.server;
+            board_.publish_server(node, at.server);
+        }
+        if (at.position.server != at.server) made = {.lag = made.lag};
+        at.promised = std::max(at.promised, made.replayed);
     }
     made.previous_lag = at.previous_lag;
     if (made == board_.progress_of(node)) return;

@@ -93,6 +93,8 @@ private:
         wal_position position;       // of a standby; zeros: not known
         position_question answered;  // that gave the position
         std::uint64_t ticket = 0;    // the last that it was known to have replayed
+        std::uint64_t server = 0;    // for which the board speaks
+        std::uint64_t promised = 0;  // the newest ticket that the board has ever shown for it
         clock::duration previous_lag{};
         bool has_failed = false;
         bool needs_renewal = false;

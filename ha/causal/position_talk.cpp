@@ -27,14 +27,14 @@ constexpr position_questions texts_since_10 = {
     " FROM pg_catalog.pg_current_wal_insert_lsn() l, pg_catalog.pg_walfile_name_offset(l) w",
     "SELECT pg_catalog.pg_last_wal_replay_lsn(),"
     " COALESCE((pg_catalog.pg_stat_get_wal_receiver()).received_tli,"
-    " (pg_catalog.pg_control_checkpoint()).timeline_id) WHERE pg_catalog.pg_is_in_recovery()",
+    " (pg_catalog.pg_control_checkpoint()).timeline_id)",
 };
 constexpr position_questions texts_before_10 = {
     "SELECT l, w.file_name, w.file_offset, pg_catalog.current_setting('wal_block_size')"
     " FROM pg_catalog.pg_current_xlog_insert_location() l, pg_catalog.pg_xlogfile_name_offset(l) w",
     "SELECT pg_catalog.pg_last_xlog_replay_location(), COALESCE((SELECT received_tli"
     " FROM pg_catalog.pg_stat_wal_receiver), (SELECT timeline_id"
-    " FROM pg_catalog.pg_control_checkpoint())) WHERE pg_catalog.pg_is_in_recovery()",
+    " FROM pg_catalog.pg_control_checkpoint()))",
 };
 
 // The snapshot is taken before the LSN is read, so all its commits precede that LSN. The number of
@@ -91,7 +91,8 @@ std::optional<wal_position> position_of_standby(std::span<const reply_column> ro
     if (!lsn || !timeline || *timeline == 0) return {};
     return wal_position{.lsn = *lsn,
                         .timeline = *timeline,
-                        .xid = number_from<std::uint64_t>(row[2].text, 10).value_or(0)};
+                        .xid = number_from<std::uint64_t>(row[3].text, 10).value_or(0),
+                        .server = number_from<std::uint64_t>(row[2].text, 16).value_or(0)};
 }
 
 }  // namespace
@@ -101,12 +102,18 @@ void position_talk::ask(bool of_primary, bool with_snapshot)
     const bool with_marker = of_primary && with_snapshot && !crash_marker_;
     const auto sql = [&] {
         const auto& texts = is_older_than_10() ? texts_before_10 : texts_since_10;
-        const auto plain = of_primary ? texts.of_primary : texts.of_standby;
-        if (!with_snapshot) return std::string{plain};
+        const auto plain =
+            of_primary ? std::string{texts.of_primary}
+                       : fmt::format("{}, {} WHERE pg_catalog.pg_is_in_recovery()",
+                                     texts.of_standby, may_identify_ ? server_identity_sql : "'0'");
+        if (!with_snapshot) return plain;
         return fmt::format("SELECT p.*, {}{} FROM ({}) p, pg_catalog.txid_current_snapshot() s",
                            of_primary ? snapshot_columns.of_primary : snapshot_columns.of_standby,
                            with_marker ? crash_marker_column : "", plain);
     };
+    // The user may lack the privilege for the start time.
+    if (!of_primary && !is_identified_ && !may_prepare_ && !refusal().empty())
+        may_identify_ = false;
     // A pooler in front of the server may not keep prepared statements.
     may_prepare_ = may_prepare_ && refusal().empty();
     auto& out = begin_question();
@@ -126,6 +133,7 @@ error_code position_talk::on_row(std::span<const std::byte> body)
     std::array<reply_column, 7> row;
     if (const auto failure = read_columns(body, row)) return failure;
     position_ = asks_primary_ ? position_of_primary(row) : position_of_standby(row);
+    is_identified_ = is_identified_ || (position_ && position_->server != 0);
     if (!crash_marker_) crash_marker_ = number_from<std::uint64_t>(row[6].text, 10);
     const auto ended_count = number_from<std::uint64_t>(row[5].text, 10);
     if (position_ && ended_count && crash_marker_) {

@@ -31,6 +31,8 @@ private:
 
     bool asks_primary_ = false;
     bool may_prepare_ = true;
+    bool may_identify_ = true;
+    bool is_identified_ = false;
     std::set<std::string_view> prepared_;        // on this connection
     std::optional<std::uint64_t> crash_marker_;  // no connection outlives a crash
     std::optional<wal_position> position_;

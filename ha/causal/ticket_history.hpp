@@ -21,6 +21,9 @@ struct wal_position {
     std::uint64_t xid = 0;
     /// Identifies the commits that are visible on the primary. It is the same in every pgtorii.
     std::uint64_t snapshot = 0;
+
+    /// Identifies a standby by its start time. Zero if the user may not read that.
+    std::uint64_t server = 0;
     friend bool operator==(const wal_position&, const wal_position&) = default;
 };
 

@@ -5,9 +5,14 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace pgtorii::ha {
+
+/// An expression that tells running servers apart: the start time, as a hexadecimal number.
+inline constexpr std::string_view server_identity_sql =
+    "pg_catalog.encode(pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), 'hex')";
 
 /// Checks that a new connection to a discovered node leads to the server that the last probe has
 /// verified. It compares the start time, or the system identifier if the user may not read the

@@ -414,6 +414,33 @@ task<server_connection*> avoid_foreign_settings(session_state& session, server_c
     co_return nullptr;
 }
 
+/// Returns true if the read was routed by the WAL position of another server than this one. A
+/// standby that has joined the transaction was checked by the routing.
+bool reaches_other_server(session_state& session, const request_route& route,
+                          const server_connection& server)
+{
+    return session.work().request.needed_ticket != 0 &&
+           route.choice.target == routing::target::balanced &&
+           !session.cluster().is_position_known(server) &&
+           !server.residue.has(residue::read_transaction);
+}
+
+/// Works like ready_connection(), for a connection that the routing may not have seen.
+server_connection* ready_for(session_state& session, const request_route& route,
+                             bool resets_inline = false)
+{
+    auto* const server = ready_connection(session, route.node, resets_inline);
+    return server && !reaches_other_server(session, route, *server) ? server : nullptr;
+}
+
+void leave_other_server(session_state& session, request_route& route)
+{
+    // Without a primary, the search for a standby must not return to this one.
+    if (!session.checkout.can_use_primary()) session.checkout.avoid(route.node);
+    if (session.transaction.status() != 'I') session.record.tracker.keep_transaction();
+    route = resolve(session, {routing::target::primary, routing::reason::not_replayed});
+}
+
 /// Returns the standby that could get BEGIN with the request, if it still owes replies, as to the
 /// last transaction's ROLLBACK.
 server_connection* busy_standby(session_state& session, const request_route& route)
@@ -435,7 +462,7 @@ server_connection* check_out_at_once(session_state& session, const request_frami
         (void)checkout.take_idle(checkout.budget_of(route.node));
     auto* server = route.node >= 0 ? checkout.connection_to(route.node) : nullptr;
     if (!server) return nullptr;
-    server = ready_connection(session, route.node, may_reset_inline(session, framing, *server));
+    server = ready_for(session, route, may_reset_inline(session, framing, *server));
     if (!server || must_check_result_type(session, framing, *server)) return nullptr;
     return is_route_outdated(session, route, *server) ? nullptr : server;
 }
@@ -516,8 +543,7 @@ task<server_connection*> prepare_connection(session_state& session, request_rout
         co_return nullptr;
     // The connection that came with the pool slot is usually ready.
     const bool has_node = route.node >= 0 && !client.is_over();
-    if (auto* const server = has_node ? ready_connection(session, route.node) : nullptr)
-        co_return server;
+    if (auto* const server = has_node ? ready_for(session, route) : nullptr) co_return server;
     expect_computed_names(session);
     const bool only_defines = only_defines_custom_settings(session);
     connection_search search{.until = session.now() + client.settings->failover_hold_timeout,
@@ -569,6 +595,10 @@ task<server_connection*> prepare_connection(session_state& session, request_rout
             co_await rule_out_implicit_state(session, *server);
             if (client.is_over()) co_return nullptr;
         }
+        if (reaches_other_server(session, route, *server)) {
+            leave_other_server(session, route);
+            continue;
+        }
         if (exposes_foreign_settings(session, *server, only_defines) ||
             (is_final && !client.settings->allow_empty_custom_settings &&
              !server->custom_names.is_subset_of(session.record.custom_names))) {
@@ -615,7 +645,7 @@ task<server_connection*> check_out_connection(session_state& session, request_ro
                                               const request_framing* request)
 {
     for (;;) {
-        auto* server = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
+        auto* server = route.node >= 0 ? ready_for(session, route) : nullptr;
         if (!server) server = co_await prepare_connection(session, route, request);
         if (!server || session.client.is_over() || !is_route_outdated(session, route, *server))
             co_return server;

@@ -160,7 +160,8 @@ bool has_replayed_ddl(const client& client, server_connection& server, clock::ti
         return false;
     auto& board = client.cluster().causal;
     const auto ticket = server.plan_age.ticket(hidden_at, [&board] { return board.request(); });
-    if (board.has_replayed(server.node(), ticket)) return true;
+    if (board.has_replayed(server.node(), ticket))
+        return client.cluster().is_position_known(server);
     board.want();
     return false;
 }

@@ -373,6 +373,8 @@ void cached_reads::store(const server_connection& server)
                              !recorded->awaited_ticket && server.cache_version != 0;
     if (!is_storable || work.progress.has_failed()) return;
     auto& cache = *client.cluster().cache;
+    if (!client.cluster().is_position_known(server))
+        return cache.count_miss(client.worker.loop.index(), cache_refusal::not_replayed);
     if (recorded->is_too_large())
         return cache.count_miss(client.worker.loop.index(), cache_refusal::too_large);
     // A result whose tables were written meanwhile would never be served.

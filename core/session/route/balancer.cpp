@@ -137,9 +137,17 @@ void choose_balanced_node(session_state& session)
     if (least_delayed >= 0) use_substitute(session, least_delayed);
 }
 
-bool has_replay_lsn(const ha::node_view& node)
+/// Returns true if the session's connection to a node reaches a server that is not sampled.
+bool is_on_other_server(session_state& session, int node)
 {
-    return node.is_valid() && !node.may_be_several && node.replay_lsn != 0;
+    const auto* const held = session.checkout.connection_to(node);
+    return held && !session.cluster().is_position_known(*held);
+}
+
+bool has_replay_lsn(session_state& session, const ha::node_view& node)
+{
+    return node.is_valid() && !node.may_be_several && node.replay_lsn != 0 &&
+           !is_on_other_server(session, node.id);
 }
 
 /// With causal_reads = cluster, every standby lacks a new commit for a moment. The first to report
@@ -150,7 +158,7 @@ bool awaits_own_standby(session_state& session)
     const auto& request = session.work().request;
     if (!session.causal.is_cluster_wide() || request.has_waited ||
         !cluster.view->is_valid(request.read_node) ||
-        !has_replay_lsn(cluster.view->at(request.read_node)))
+        !has_replay_lsn(session, cluster.view->at(request.read_node)))
         return false;
     const auto& settings = *session.client.settings;
     const auto* const redirect = redirect_of(session.client);
@@ -179,7 +187,7 @@ std::optional<clock::duration> least_lag(session_state& session, bool counts_pre
     for (const auto& node : cluster.view->nodes) {
         const bool may_serve = node.id == session.work().request.read_node ||
                                (may_change && may_substitute(session, node));
-        if (!may_serve || !has_replay_lsn(node)) continue;
+        if (!may_serve || !has_replay_lsn(session, node)) continue;
         const auto progress = cluster.causal.progress_of(node.id);
         const auto lag =
             counts_previous ? std::max(progress.lag, progress.previous_lag) : progress.lag;
@@ -234,6 +242,13 @@ void use_substitute(session_state& session, int node)
                                              session.now() + std::chrono::seconds{1});
 }
 
+bool has_needed_commits(session_state& session, int node)
+{
+    const auto ticket = session.work().request.needed_ticket;
+    return ticket == 0 ||
+           (session.cluster().has_replayed(node, ticket) && !is_on_other_server(session, node));
+}
+
 bool choose_read_node(session_state& session)
 {
     choose_balanced_node(session);
@@ -241,13 +256,10 @@ bool choose_read_node(session_state& session)
     auto& cluster = session.cluster();
     const int joined = joined_standby(session);
     request.read_node = joined >= 0 ? joined : session.checkout.balanced_node;
-    if (request.needed_ticket == 0 ||
-        cluster.has_replayed(request.read_node, request.needed_ticket))
-        return true;
+    if (request.needed_ticket == 0 || has_needed_commits(session, request.read_node)) return true;
     if (joined >= 0) return false;
     const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
-        return !may_substitute(session, node) ||
-               !cluster.has_replayed(node.id, request.needed_ticket);
+        return !may_substitute(session, node) || !has_needed_commits(session, node.id);
     });
     const int other = choose_substitute(session, excluded);
     if (other < 0 || excluded[static_cast<std::size_t>(other)]) return false;
@@ -286,8 +298,7 @@ bool may_overflow_to(session_state& session, int node)
 {
     const auto& cluster = session.cluster();
     return may_change_node(session) && cluster.view->is_valid(node) &&
-           may_substitute(session, cluster.view->at(node)) &&
-           cluster.has_replayed(node, session.work().request.needed_ticket);
+           may_substitute(session, cluster.view->at(node)) && has_needed_commits(session, node);
 }
 
 int standby_for_setup(session_state& session)

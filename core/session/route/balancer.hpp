@@ -28,6 +28,9 @@ inline bool must_review_node(session_state& session)
     const auto& facts = session.work().request.facts;
     return !session.transaction.is_open() && facts && !routing::writes_rows(facts->first());
 }
+/// Returns true if a node has replayed the commits that the request must see. A connection that the
+/// session gets later has yet to pass cluster_context::is_position_known().
+bool has_needed_commits(session_state& session, int node);
 /// Sets routing_state::read_node to the session's load balance node. If that node has not
 /// replayed the commits that the read must see, another standby may serve this transaction. Returns
 /// false if the chosen node has not replayed them.

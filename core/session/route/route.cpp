@@ -411,9 +411,7 @@ int fallback_standby(session_state& session)
         const bool may_serve = node.id != session.cluster().view->primary &&
                                can_serve_reads(session.cluster(), session.checkout, node.id) &&
                                !node.is_closed && !session.client.rules()->is_late(node);
-        if (may_serve &&
-            session.cluster().has_replayed(node.id, session.work().request.needed_ticket))
-            return node.id;
+        if (may_serve && has_needed_commits(session, node.id)) return node.id;
     }
     return -1;
 }
@@ -424,7 +422,7 @@ bool reroute_to_standby(session_state& session, request_route& route)
     if (spare < 0) return false;
     route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
     if (route.node < 0 || route.node == session.checkout.main_node() ||
-        !session.cluster().has_replayed(route.node, session.work().request.needed_ticket))
+        !has_needed_commits(session, route.node))
         route.node = session.work().request.read_node = spare;
     route.choice.target = routing::target::balanced;
     return true;

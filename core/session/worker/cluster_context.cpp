@@ -139,6 +139,12 @@ bool cluster_context::has_replayed(int node, std::uint64_t ticket) const
     return false;
 }
 
+bool cluster_context::is_position_known(const server_connection& server) const
+{
+    return server.node() == view->primary ||
+           causal.speaks_for(server.node(), server.server_identity);
+}
+
 void cluster_context::add_causal_waiter(std::uint64_t session)
 {
     causal_waiters_.push_back(session);

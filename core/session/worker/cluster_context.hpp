@@ -133,6 +133,9 @@ public:
     /// Returns true if a node is known to show all commits that precede a logical timestamp
     /// (`ticket`).
     bool has_replayed(int node, std::uint64_t ticket) const;
+    /// Returns true if what has_replayed() has said of a node also holds for this connection to it.
+    /// Behind a load balancer, it may reach another server than the one that was sampled.
+    bool is_position_known(const server_connection& server) const;
     /// Sends event_causal to the session once, when a standby advances or the cluster's state
     /// changes. The session must test its condition again before it waits.
     void add_causal_waiter(std::uint64_t session);

@@ -9,11 +9,13 @@ import harness
 import wire
 from gate import Gate
 from test_atomicity import meanwhile
+from test_endpoints import RoundRobinRelay
 from wire import COPY_DONE, SYNC, bind, execute, message, parse, query
 
 STANDBYS = 2
 LONG = "30s"  # a wait that is over because something has happened, not because of the time
 COUNT = 400  # of what a session does while replay stutters
+PORT = "SELECT current_setting('port')"
 _numbers = itertools.count(1)
 
 
@@ -219,6 +221,91 @@ def test_all_ways_to_read_see_what_was_written(cluster):
                 number = next(_numbers)
                 by_query(client, number)
                 assert read(client, number) == "1", (mode, read.__name__)
+
+
+@contextlib.contextmanager
+def behind_a_load_balancer(cluster, is_sticky: bool = False, **settings):
+    """Yields pgtorii with one address for both standbys. It samples the first. Later connections alternate, or all
+    go to the second, whose replay is paused."""
+    current, late = cluster.standbys
+    no_node = {f"backend_{name}2": None for name in ("hostname", "port", "weight", "application_name")}
+    with RoundRobinRelay(target=[current.port]) as readers, \
+            Gate(cluster, backend_port1=readers.port, sr_check_period=3600, health_check_period=0,
+                 **no_node, **settings) as gate:
+        with gate.wire(options="-c work_mem=5MB") as client:  # its connections serve no later client
+            by_query(client, next(_numbers))
+            harness.wait_until(lambda: client.query(PORT).one == str(current.port), "the standby is sampled")
+        readers.target = [late.port] if is_sticky else [late.port, current.port]
+        with paused(late):
+            yield gate
+
+
+def test_a_position_counts_only_for_the_standby_that_has_reported_it(cluster):
+    current, late = cluster.standbys
+    for mode, pool_mode in (("session", "session"), ("global", "transaction"), ("cluster", "transaction")):
+        with behind_a_load_balancer(cluster, causal_reads=mode, causal_reads_timeout=LONG, pool_mode=pool_mode) as gate:
+            marks = marks_of(cluster.standbys)
+            for at, read in enumerate(READS * 2):
+                # A pool of its own makes each read the first on its connection.
+                with gate.wire(options=f"-c work_mem={100 + at}kB") as client:
+                    for _ in range(2):
+                        number = next(_numbers)
+                        by_query(client, number)
+                        assert read(client, number) == "1", (mode, read.__name__)
+            assert served([current], marks[:1], "FROM seen") > 0, mode
+            assert served([late], marks[1:], "FROM seen") == 0, mode
+
+
+def test_a_result_is_cached_only_from_the_standby_that_has_reported_its_position(cluster):
+    with behind_a_load_balancer(cluster, memory_cache_enabled="on", causal_reads="session",
+                                causal_reads_timeout=LONG) as gate:
+        number = next(_numbers)
+        with gate.wire() as writer:
+            by_query(writer, number)
+        found = []
+        with contextlib.ExitStack() as stack:
+            for _ in range(6):
+                found.append(read_by_query(stack.enter_context(gate.wire()), number))
+        assert "0" in found and found[-1] == "1", found
+
+
+def test_without_a_primary_a_causal_read_fails_on_a_standby_that_is_not_sampled():
+    with harness.Cluster(2) as cluster:
+        prepare(cluster)
+        with behind_a_load_balancer(cluster, is_sticky=True, causal_reads="global", causal_reads_timeout=LONG,
+                                    pool_mode="transaction", failover_hold_timeout=1, auto_promote="off") as gate, \
+                gate.wire() as client:
+            number = next(_numbers)
+            by_query(client, number)
+            with gate.wire(options="-c work_mem=6MB") as other:  # waits until the first standby has the row
+                assert read_by_query(other, number) == "1"
+            cluster.primary.stop()
+            assert client.query(is_seen(number)).error
+
+
+def test_a_user_who_may_not_identify_servers_reads_on_a_standby():
+    with harness.Cluster(1) as cluster:
+        prepare(cluster)
+        cluster.run("CREATE ROLE plain LOGIN; GRANT ALL ON seen TO plain;"
+                    "REVOKE EXECUTE ON FUNCTION pg_postmaster_start_time FROM PUBLIC")
+        with Gate(cluster, causal_reads="global", causal_reads_timeout=LONG) as gate, gate.wire(user="plain") as client:
+            assert gate.one(PORT) == str(cluster.standbys[0].port)  # the catalog lookup needs that function too
+            by_query(client, next(_numbers))
+            assert client.query(PORT).one == str(cluster.standbys[0].port)
+
+
+def test_a_restarted_standby_serves_causal_reads_again(cluster):
+    standby = cluster.standbys[0]
+    with Gate(cluster, weights=(0, 1, 0), causal_reads="global", causal_reads_timeout=10) as gate:
+        def is_used() -> bool:
+            with gate.wire() as client:
+                return client.query(PORT).one == str(standby.port)
+        with gate.wire() as client:
+            by_query(client, next(_numbers))
+        harness.wait_until(is_used, "the standby serves")
+        standby.stop()
+        standby.start()
+        harness.wait_until(is_used, "the standby serves again")
 
 
 def test_a_pipeline_reads_what_it_has_written(cluster):

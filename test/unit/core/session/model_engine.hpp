@@ -372,6 +372,7 @@ private:
         if (sql.starts_with("SHOW") && sql.contains("isolation")) return one({"read committed"});
         if (sql == "SHOW server_version") return one({"15.0"});
         if (sql.starts_with("SHOW")) return one({setting(text_between(sql, " ", ' '))});
+        if (sql.starts_with("SELECT pg_catalog.encode(")) return one({"1"});  // the start time
         // The statements of login_query. The role has no defaults.
         if (sql.starts_with("SELECT 'results'")) return one({"results", "read committed", ""});
         if (sql.starts_with("SELECT 'default'") || sql.starts_with("SELECT kind"))

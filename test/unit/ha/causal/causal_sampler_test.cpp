@@ -259,6 +259,26 @@ TEST_CASE("After a promotion no floor is known before the new primary has been a
     CHECK(at.board.has_replayed(2, ticket));
 }
 
+TEST_CASE("Another server at a standby's address counts once it has all that the last one had")
+{
+    bench at;
+    const auto first = at.board.request();
+    at.answer(0, {.lsn = 100, .timeline = 1});
+    at.pass(10ms);
+    const auto second = at.board.request();
+    at.answer(0, {.lsn = 200, .timeline = 1});
+    CHECK(at.ticket_at({.lsn = 200, .timeline = 1, .server = 7}) == second);
+    CHECK(at.board.speaks_for(1, 7));
+    CHECK_FALSE(at.board.speaks_for(1, 8));
+
+    CHECK(at.ticket_at({.lsn = 100, .timeline = 1, .server = 8}) < first);
+    CHECK_FALSE(at.board.speaks_for(1, 8));
+
+    CHECK(at.ticket_at({.lsn = 200, .timeline = 1, .server = 8}) == second);
+    CHECK(at.board.speaks_for(1, 8));
+    CHECK_FALSE(at.board.speaks_for(1, 7));
+}
+
 TEST_CASE("A standby whose connection has ended has no position")
 {
     bench at;
