@@ -84,7 +84,8 @@ public:
         const bool is_socket_activated =
             std::filesystem::is_symlink("/run/systemd/units/invocation:pgtorii.socket", ignored);
         if (!is_socket_activated)
-            check_bindable(values.listen_addresses.items, values.port, "port");
+            check_bindable(values.listen_addresses.items, values.port, "port",
+                           config::severity::error, values.so_reuseport);
     }
 
     /// Checks that pcp_port and rest_port can be bound. A failure is only a warning, because
@@ -182,9 +183,9 @@ private:
     }
 
     void check_bindable(const std::vector<std::string>& hosts, int port, std::string_view parameter,
-                        config::severity level = config::severity::error)
+                        config::severity level = config::severity::error, bool is_shared = false)
     {
-        const auto tried = core::listening_socket::open_tcp(hosts, port, 0);
+        const auto tried = core::listening_socket::open_tcp(hosts, port, 0, is_shared);
         if (!tried.opened.empty() || tried.failures.empty()) return;
         findings_.push_back(finding(
             level, conf_.file, tried.failures.front().what(),

@@ -55,12 +55,45 @@ client_acceptor::client_acceptor(worker_context& here, const std::vector<worker_
 {
     for (const auto& each : sockets) {
         runtime::descriptor own{::fcntl(each.fd(), F_DUPFD_CLOEXEC, 0)};
-        defer_accept(own.get());
+        // A deferred connection is not in the backlog, so close() could not save it.
+        if (each.is_shared())
+            shared_.push_back(own.get());
+        else
+            defer_accept(own.get());
         const auto failure = own.is_open()
                                  ? sockets_.emplace_back().watch(here.loop, std::move(own), events_,
                                                                  event_arrival, 0)
                                  : runtime::last_error();
         if (failure) throw std::system_error(failure.value(), std::generic_category(), each.name());
+    }
+}
+
+void client_acceptor::close()
+{
+    for (const int listener : std::exchange(shared_, {})) empty_backlog(listener);
+    sockets_.clear();
+}
+
+/// The kernel has assigned these connections to this process, and would reset them although another
+/// one listens.
+void client_acceptor::empty_backlog(int listener)
+{
+    // More than a backlog holds. The limit is for clients that arrive faster than they are
+    // accepted.
+    constexpr std::size_t count_max = 20'000;
+    std::vector<arrival> waiting;
+    while (waiting.size() < count_max) {
+        auto next = accept_next(listener);
+        if (next.has_error() || !*next) break;
+        waiting.push_back(std::move(**next));
+    }
+    // Stop listening at once. Closing does not, because the control thread has a descriptor too.
+    ::shutdown(listener, SHUT_RD);
+    for (auto& each : waiting) {
+        if (has_capacity())
+            hand_over(std::move(each));
+        else
+            refuse(each.socket.get());
     }
 }
 

@@ -24,11 +24,13 @@ public:
 
     void open() { task_.start(); }
     /// Stops accepting. Clients handed to other workers may still be in those workers' queues.
-    void close() { sockets_.clear(); }
+    /// Those in the backlog of a shared socket are accepted first.
+    void close();
 
 private:
     runtime::task<> accept_clients();
     void accept_pending(runtime::watched_descriptor& listener);
+    void empty_backlog(int listener);
     bool has_capacity() const;
     void hand_over(arrival client);
 
@@ -37,6 +39,7 @@ private:
     runtime::event_set events_;
     runtime::deadline pause_;
     std::list<runtime::watched_descriptor> sockets_;
+    std::vector<int> shared_;  // the descriptors of those that have SO_REUSEPORT
     runtime::task<> task_;
 };
 

@@ -43,9 +43,10 @@ std::vector<listening_socket> open_client_listeners(std::vector<listening_socket
             directory, settings.port, backlog,
             static_cast<unsigned>(settings.unix_socket_permissions), settings.unix_socket_group));
     }
-    auto by_tcp = has_tcp ? listening_socket::tcp_sockets{}
-                          : listening_socket::open_tcp(settings.listen_addresses.items,
-                                                       settings.port, backlog);
+    auto by_tcp = has_tcp
+                      ? listening_socket::tcp_sockets{}
+                      : listening_socket::open_tcp(settings.listen_addresses.items, settings.port,
+                                                   backlog, settings.so_reuseport);
     if (by_tcp.opened.empty() && !by_tcp.failures.empty())
         throw listen_failure{by_tcp.failures.front()};
     std::ranges::move(by_tcp.opened, std::back_inserter(listeners));

@@ -58,7 +58,7 @@ void prepare_for_messages(const runtime::descriptor& socket)
     ::setsockopt(socket.get(), SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
 }
 
-runtime::descriptor bound_tcp(const addrinfo& address, int backlog)
+runtime::descriptor bound_tcp(const addrinfo& address, int backlog, bool is_shared)
 {
     runtime::descriptor socket{
         ::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
@@ -66,6 +66,7 @@ runtime::descriptor bound_tcp(const addrinfo& address, int backlog)
     prepare_for_messages(socket);
     const int on = 1;
     ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    if (is_shared) ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEPORT, &on, sizeof on);
     if (address.ai_family == AF_INET6) {
         // Two families, two sockets, as PostgreSQL does: addresses never come in mapped form.
         ::setsockopt(socket.get(), IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
@@ -155,7 +156,8 @@ listening_socket::listening_socket(listening_socket&& other) noexcept
     : socket_(std::move(other.socket_)),
       lock_(std::move(other.lock_)),
       name_(std::move(other.name_)),
-      unix_path_(std::exchange(other.unix_path_, {}))
+      unix_path_(std::exchange(other.unix_path_, {})),
+      is_shared_(other.is_shared_)
 {
 }
 
@@ -182,14 +184,15 @@ listening_socket listening_socket::open_control(const std::string& name)
 }
 
 listening_socket::tcp_sockets listening_socket::open_tcp(const std::vector<std::string>& hosts,
-                                                         int port, int backlog)
+                                                         int port, int backlog, bool is_shared)
 {
     tcp_sockets all;
-    for (const auto& host : hosts) open_host(all, host, port, backlog);
+    for (const auto& host : hosts) open_host(all, host, port, backlog, is_shared);
     return all;
 }
 
-void listening_socket::open_host(tcp_sockets& all, const std::string& host, int port, int backlog)
+void listening_socket::open_host(tcp_sockets& all, const std::string& host, int port, int backlog,
+                                 bool is_shared)
 {
     addrinfo wanted{};
     wanted.ai_socktype = SOCK_STREAM;
@@ -221,7 +224,8 @@ void listening_socket::open_host(tcp_sockets& all, const std::string& host, int 
             has_address = true;
             continue;
         }
-        made.socket_ = bound_tcp(*each, backlog);
+        made.socket_ = bound_tcp(*each, backlog, is_shared);
+        made.is_shared_ = is_shared;
         if (made.socket_.is_open()) {
             has_address = true;
             all.opened.push_back(std::move(made));

@@ -31,9 +31,11 @@ class listening_socket {
 public:
     struct tcp_sockets;
     /// Listens on all addresses that `hosts` name ("*": every interface of both families), as far
-    /// as they can be had. One that another program listens on can't: SO_REUSEPORT is never set.
+    /// as they can be had. One that another program listens on can't, unless both share it
+    /// (SO_REUSEPORT).
     /// With a `backlog` of zero they are only bound, to find out whether that is possible.
-    static tcp_sockets open_tcp(const std::vector<std::string>& hosts, int port, int backlog);
+    static tcp_sockets open_tcp(const std::vector<std::string>& hosts, int port, int backlog,
+                                bool is_shared = false);
 
     /// `directory`/.s.PGSQL.`port`, guarded by a lock file beside it as PostgreSQL does: a socket
     /// file left by a process that died is replaced, one that a live process holds is not.
@@ -53,6 +55,9 @@ public:
     static std::optional<listening_socket> adopt(runtime::descriptor given, int port);
     bool is_unix() const { return name_.starts_with('/') || name_.starts_with('@'); }
 
+    /// Returns true if other processes may listen on its address, with queues of their own.
+    bool is_shared() const { return is_shared_; }
+
     listening_socket(listening_socket&&) noexcept;
     listening_socket& operator=(listening_socket&&) = delete;
     ~listening_socket();
@@ -63,12 +68,14 @@ public:
 
 private:
     listening_socket() = default;
-    static void open_host(tcp_sockets& all, const std::string& host, int port, int backlog);
+    static void open_host(tcp_sockets& all, const std::string& host, int port, int backlog,
+                          bool is_shared);
 
     runtime::descriptor socket_;
     runtime::descriptor lock_;
     std::string name_;
     std::string unix_path_;
+    bool is_shared_ = false;
 };
 
 struct listening_socket::tcp_sockets {

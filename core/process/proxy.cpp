@@ -341,10 +341,11 @@ awaitable<> proxy::close_listeners()
 }
 
 /// With peer_hosts, a shutdown keeps listening for cancel requests while it has clients. With
-/// socket activation it cannot, because new clients are to wait for the next process.
+/// socket activation or so_reuseport it cannot, because new clients belong to another process.
 awaitable<> proxy::close_unneeded_listeners()
 {
-    if (settings().peer_hosts.empty() || sockets_.are_inherited || services_.client_count == 0)
+    if (settings().peer_hosts.empty() || sockets_.are_inherited || settings().so_reuseport ||
+        services_.client_count == 0)
         co_await close_listeners();
     else
         services_.refuses_logins = true;
