@@ -49,6 +49,31 @@ bool has_session_column(std::string_view line)
     });
 }
 
+/// Log shippers sort the keys, or add their own.
+bool is_jsonlog_record(std::string_view line)
+{
+    return line.contains("\"session_id\":") &&
+           (line.starts_with(jsonlog_start) ||
+            (line.starts_with('{') && line.contains("\"error_severity\":")));
+}
+
+/// Returns the name of the format if the input is compressed, or an empty string.
+std::string_view compression_of(std::string_view head)
+{
+    using namespace std::string_view_literals;
+    constexpr std::array<std::pair<std::string_view, std::string_view>, 6> signatures{
+        {{"\x1F\x8B", "gzip"},
+         {"BZh", "bzip2"},
+         {"\xFD\x37zXZ\0"sv, "xz"},
+         {"\x28\xB5\x2F\xFD", "zstd"},
+         {"\x04\x22\x4D\x18", "lz4"},
+         {"PK\x03\x04", "zip"}}};
+    for (const auto& [signature, name] : signatures) {
+        if (head.starts_with(signature)) return name;
+    }
+    return {};
+}
+
 /// log_destination = stderr, whose lines can't be told apart by session.
 bool is_plain_log(std::string_view head)
 {
@@ -123,8 +148,7 @@ input_format recognise(std::string_view head)
     // A log that was cut begins inside a record. A script may quote a line of one, but rarely the
     // session id.
     for (const auto line : config::split_list(head, '\n')) {
-        const bool has_session = line.contains("\"session_id\":");
-        if (line.starts_with(jsonlog_start) && has_session) return input_format::jsonlog;
+        if (is_jsonlog_record(line)) return input_format::jsonlog;
         if (begins_csvlog_record(line) && has_session_column(line)) return input_format::csvlog;
     }
     return input_format::sql;
@@ -140,6 +164,8 @@ input_format read_input(std::istream& input, std::optional<input_format> format,
 {
     window held{input, std::max(bounds.record_bytes_max, bounds.text_bytes_max)};
     held.read_more();
+    counts.compression = compression_of(held.bytes());
+    if (!counts.compression.empty()) return input_format::sql;
     constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
     if (held.bytes().starts_with(byte_order_mark)) held.consume(byte_order_mark.size());
     const auto kind = format ? *format : recognise(held.bytes());

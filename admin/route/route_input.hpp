@@ -56,6 +56,7 @@ struct input_counts {
     bool is_given_up = false;           ///< A quote of a script has no end: its rest was not read.
     bool is_broken_off = false;         ///< Reading failed.
     bool has_plain_log = false;         ///< An input is a log of stderr, and was not read.
+    std::string_view compression{};     ///< Of the last input, if that is why it was not read.
 };
 
 /// The part of an input that is held: its front is looked at and consumed, more is read behind it.

@@ -118,6 +118,11 @@ private:
         const auto taken = read_input(
             path == "-" ? standard_input_ : file, asked_.format, bounds_,
             [&](const event& each) { take(each, name); }, frame_.input);
+        if (const auto format = frame_.input.compression; !format.empty()) {
+            throw unusable{fmt::format("{} is compressed with {}: decompress it first",
+                                       path == "-" ? "the standard input" : '"' + path + '"',
+                                       format)};
+        }
         if (taken != input_format::sql) has_log_ = true;
         if (was_readable)
             first_unreadable_ = fmt::format("{}:{}", name, frame_.input.first_unreadable);

@@ -1,6 +1,9 @@
 """`pgtorii route` on the logs that a real server writes."""
 
+import bz2
+import gzip
 import json
+import lzma
 import subprocess
 from pathlib import Path
 
@@ -92,6 +95,28 @@ def test_a_log_is_known_as_people_save_it():
         assert "8 statements" in told(text), told(text)
     assert "WARNING" not in told(title + plain * 8)
     assert "set log_destination" in told("2026-11-27 10:00:00.123 UTC [7] LOG:  statement: SELECT 1, 2\n")
+
+
+def test_a_compressed_log_is_refused_by_the_name_of_its_format(cluster):
+    directory = harness.make_directory()
+    (directory / "pgpool.conf").write_text(CONF)
+    for name, module in (("gzip", gzip), ("bzip2", bz2), ("xz", lzma)):
+        packed = module.compress((cluster.logs / "it.csv").read_bytes())
+        (directory / "log").write_bytes(packed)
+        for arguments in ([directory / "log"], ["--format=csvlog", "-"]):
+            told = subprocess.run([Gate.program, "route", "--config", directory / "pgpool.conf", *arguments],
+                                  input=packed, capture_output=True, timeout=harness.WAIT_LIMIT)
+            assert (told.returncode, told.stdout) == (2, b"") and f"compressed with {name}".encode() in told.stderr
+
+
+def test_the_keys_of_a_jsonlog_may_be_sorted():
+    record = {"timestamp": "2026-11-27 10:00:00.123 UTC", "user": "joe", "dbname": "shop", "session_id": "6564a1b0.7",
+              "error_severity": "LOG", "message": "statement: SELECT 1"}
+    path = harness.make_directory() / "log"
+    for separators in ((",", ":"), (", ", ": ")):
+        path.write_text(f"{json.dumps(record, sort_keys=True, separators=separators)}\n" * 3)
+        *statements, _ = map(json.loads, route("--json", "-v", path).splitlines())
+        assert [each["sql"] for each in statements] == ["SELECT 1"] * 3
 
 
 def test_exit_codes_fit_for_ci(cluster):
