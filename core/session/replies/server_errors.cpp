@@ -1,6 +1,7 @@
 #include "core/session/replies/reply_effects.hpp"
 
 #include "core/base/ascii.hpp"
+#include "core/base/container_image.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
@@ -12,6 +13,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <memory>
 #include <string>
 
@@ -273,11 +275,26 @@ void remember_refused(const client& client, const session_record& record, const 
     }
 }
 
+/// A missing table or column is the only sign of a lagging standby that pgtorii sees. Logs the cure
+/// once.
+void suggest_causal_reads(const client& client, std::string_view sqlstate)
+{
+    static std::atomic_flag is_logged;
+    if ((sqlstate != "42P01" && sqlstate != "42703") || !is_configured_by_variables() ||
+        client.settings->causal_reads != config::causality::off || is_logged.test_and_set())
+        return;
+    client.write_log(config::message_level::log,
+                     {.message = "a standby did not find a table or column",
+                      .detail = "It may not have replayed the latest writes yet.",
+                      .hint = "Set PGPOOL_CAUSAL_READS=global to make reads see earlier writes."});
+}
+
 /// Handles an error of a standby in a request that cannot be retried on the primary. `statement` is
 /// the prepared statement that has failed, or null if that is not known.
 void report_standby_error(client& client, const session_record& record, session_work& work,
                           const protocol::error_fields& fields, const prepared_ptr& statement)
 {
+    suggest_causal_reads(client, fields.sqlstate.value_or(""));
     const auto kind =
         classify_standby_error(fields.sqlstate.value_or(""), fields.routine.value_or(""));
     if (kind == standby_error::conflict) remember_interrupted_fetch(client, record, work);

@@ -1,5 +1,6 @@
 #include "core/session/startup/client_login.hpp"
 
+#include "core/base/container_image.hpp"
 #include "core/login/ldap_check.hpp"
 #include "core/login/pam_check.hpp"
 #include "core/login/peer_name.hpp"
@@ -203,6 +204,13 @@ task<bool> client_login::check_scram(credential_ptr known)
 /// Rejects a client for which pgtorii has no credential.
 task<> client_login::refuse_unknown_user()
 {
+    if (client_.settings->auth_query.empty() && is_configured_by_variables()) {
+        client_.write_log(
+            config::message_level::log,
+            {.message = fmt::format("user \"{}\" is not in pool_passwd", client_.user()),
+             .hint = "Add the user to PGPOOL_POSTGRES_CUSTOM_USERS, or set "
+                     "PGPOOL_ENABLE_AUTH_QUERY=yes to admit the roles of the database server."});
+    }
     if (!has_lookup_failed_)
         return refuse_login(protocol::password_failed(client_.user()),
                             client_.settings->auth_query.empty()

@@ -377,6 +377,31 @@ def test_bitnamis_variables_accept_only_the_users_that_its_image_accepts():
             assert "password" in login_error(entry, "bob")
 
 
+def test_the_log_names_the_variables_that_admit_new_roles_and_show_new_tables():
+    with cluster_with_passwords() as cluster:
+        cluster.run("ALTER ROLE checker SUPERUSER; GRANT ALL ON SCHEMA public TO ann")
+        entry = EntryScript(**chart_variables(cluster))
+        with entry.running_proxy():
+            wait_for_balancing(entry, "ann")
+            cluster.standbys[0].pause_replay()
+            assert "password" in login_error(entry, "bob")
+            entry.log.wait_for("HINT: .*PGPOOL_ENABLE_AUTH_QUERY=yes")
+            with log_in(entry, "ann") as session:
+                session.run("CREATE TABLE first (i int)")
+                session.fails("42P01", "SELECT count(*) FROM first")
+            entry.log.wait_for("HINT: .*PGPOOL_CAUSAL_READS=global")
+
+        entry = EntryScript(**chart_variables(cluster, PGPOOL_ENABLE_AUTH_QUERY="yes", PGPOOL_CAUSAL_READS="global"))
+        with entry.running_proxy():
+            log_in(entry, "bob").close()
+            assert "password" in login_error(entry, "bob", password="x")
+            assert "password" in login_error(entry, "checker")
+            with log_in(entry, "ann") as session:
+                session.run("CREATE TABLE second (i int)")
+                assert session.one("SELECT count(*) FROM second") == 0
+        assert "entrypoint:" not in entry.log.since() and "PGPOOL_" not in entry.log.since()
+
+
 def test_bitnamis_trust_method_excludes_the_administrator():
     with cluster_with_passwords() as cluster:
         entry = EntryScript(**chart_variables(cluster, PGPOOL_AUTHENTICATION_METHOD="trust"))
