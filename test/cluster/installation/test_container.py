@@ -74,11 +74,11 @@ class EntryScript:
         return dict(re.findall(r"^(\w+) = '(.*)'$", (self.home / "run/pgpool.conf").read_text(), re.MULTILINE))
 
     @contextlib.contextmanager
-    def running_proxy(self):
+    def running_proxy(self, awaited: str = r"primary node is \d"):
         """Yields the process, which must exit cleanly on the image's stop signal afterward."""
         process = harness.start_process([ENTRY_POINT], self.log.path, as_owner=False, environment=self.environment)
         try:
-            self.log.wait_for(r"primary node is \d", alive=process)
+            self.log.wait_for(awaited, alive=process)
             yield process
             process.send_signal(signal.SIGINT)
             assert harness.wait_for_end(process) == 0
@@ -433,6 +433,38 @@ def test_bitnamis_variables_accept_a_readable_key_and_a_password_file_and_discar
         with entry.running_proxy():
             wait_for_balancing(entry, "bob", sslmode="verify-full", sslrootcert=authority.root)
             log_in(entry, "ann", sslmode="disable").close()
+
+
+def test_a_mounted_pgbouncer_ini_is_run_unless_a_variable_names_a_server():
+    with cluster_with_passwords() as cluster:
+        port = harness.hold_port()
+        entry = EntryScript(PGPOOL_MAX_POOL=3)
+        directory = entry.home / "etc/pgbouncer"
+        directory.mkdir(parents=True)
+        (directory / "users.txt").write_text('"ann" "ann-secret"\n')
+
+        def write_ini(server: harness.Server) -> None:
+            (directory / "pgbouncer.ini").write_text(
+                f"[databases]\nshop = host=127.0.0.1 port={server.port} dbname=postgres\n[pgbouncer]\n"
+                f"listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir = {entry.home}/run\n"
+                "auth_type = scram-sha-256\nauth_file = users.txt\n")
+
+        def server_port() -> int:
+            with harness.Session(host="127.0.0.1", port=port, user="ann", password="ann-secret", dbname="shop") as own:
+                return own.one("SELECT inet_server_port()")
+
+        write_ini(cluster.primary)
+        assert entry.call("ready")[0] != 0
+        with entry.running_proxy("successfully started") as process:
+            assert server_port() == cluster.primary.port
+            assert entry.call("ready") == (0, "")
+            write_ini(cluster.standbys[0])
+            process.send_signal(signal.SIGHUP)
+            harness.wait_until(lambda: server_port() == cluster.standbys[0].port, "the file is reloaded")
+        assert "PGPOOL_MAX_POOL has no effect" in entry.log.since()
+
+        entry.environment |= {"PGPOOL_BACKEND_NODES": "0:pg", "PGPOOL_SR_CHECK_USER": "checker"}
+        assert entry.call("--check-config")[0] == 0 and entry.settings()["backend_hostname0"] == "pg"
 
 
 def test_unsupported_values_and_init_scripts_are_reported():
