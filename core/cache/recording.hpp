@@ -31,6 +31,8 @@ public:
     /// The logical timestamp that the standby must replay before the read is sent; nullopt if it
     /// has already done so.
     std::optional<std::uint64_t> awaited_ticket{};
+    /// The standby whose position has approved the recording, or zero.
+    std::uint64_t reporter = 0;
 
     /// Appends bytes of the response.
     void add(std::span<const std::byte> bytes);

@@ -231,8 +231,9 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject&
             log_look_up(config::message_level::warning, "auth_query failed on the server",
                         server_error(),
                         "Users that are not in pool_passwd are rejected. Run pgtorii check.");
-        } else if (talk.secret()) {
-            facts->credential = credential::of_stored(talk.secret()->view());
+        } else {
+            facts->is_listed = talk.has_row();
+            if (talk.secret()) facts->credential = credential::of_stored(talk.secret()->view());
         }
     }
     if (!names_roles_) co_return facts;

@@ -29,6 +29,7 @@ struct user_facts {
     credential_ptr credential;       ///< By auth_query; null: it gives none for him.
     std::vector<std::string> roles;  ///< That he is in.
     clock::time_point roles_read_at{};
+    bool is_listed = false;  ///< auth_query has returned his row.
     bool knows_roles = true;
     bool is_whole = true;           ///< Else the server has refused a question. Not kept then.
     bool has_query_failed = false;  ///< auth_query has failed, so the user may have a password.

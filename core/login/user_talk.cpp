@@ -68,6 +68,7 @@ void user_talk::ask_secret(std::string_view query, std::string_view user)
 {
     subject_ = subject::secret;
     secret_.reset();
+    has_row_ = false;
     ask(query, user);
 }
 
@@ -106,9 +107,11 @@ error_code user_talk::on_row(std::span<const std::byte> body)
     if (subject_ == subject::roles) {
         if (roles_.size() == role_count_max) return ha::errc::reply_too_big;
         roles_.emplace_back(row[0].text);
-    } else if (!secret_ && !row[1].is_null) {
-        secret_.emplace(row[1].text);
+        return {};
     }
+    // A function with OUT parameters returns a row of nulls for an unknown user.
+    has_row_ = has_row_ || !row[0].is_null;
+    if (!secret_ && !row[1].is_null) secret_.emplace(row[1].text);
     return {};
 }
 

@@ -86,7 +86,7 @@ bool causal_board::has_replayed(int node, std::uint64_t ticket)
 
 bool causal_board::speaks_for(int node, std::uint64_t server) const
 {
-    const auto reporter = nodes_.at(static_cast<std::size_t>(node)).server.load();
+    const auto reporter = reporter_of(node);
     return reporter == server || reporter == 0 || server == 0;
 }
 

@@ -77,6 +77,11 @@ public:
     /// wal_position::server. An address may lead to several. Call it after has_replayed(). An
     /// unidentified server is assumed to be the only one.
     bool speaks_for(int node, std::uint64_t server) const;
+    /// Returns the server whose progress the node has, or zero if that is unknown.
+    std::uint64_t reporter_of(int node) const
+    {
+        return nodes_.at(static_cast<std::size_t>(node)).server.load();
+    }
 
     struct progress {
         std::uint64_t replayed = 0;  ///< The newest ticket that the standby has replayed.

@@ -2,6 +2,7 @@
 
 #include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
+#include "protocol/server_messages.hpp"
 
 #include <fmt/format.h>
 
@@ -112,7 +113,7 @@ void position_talk::ask(bool of_primary, bool with_snapshot)
                            with_marker ? crash_marker_column : "", plain);
     };
     // The user may lack the privilege for the start time.
-    if (!of_primary && !is_identified_ && !may_prepare_ && !refusal().empty())
+    if (!of_primary && !is_identified_ && !may_prepare_ && !refusal().empty() && was_denied_)
         may_identify_ = false;
     // A pooler in front of the server may not keep prepared statements.
     may_prepare_ = may_prepare_ && refusal().empty();
@@ -126,6 +127,13 @@ void position_talk::ask(bool of_primary, bool with_snapshot)
     }
     asks_primary_ = of_primary;
     position_.reset();
+}
+
+void position_talk::on_answer_message(char type, std::span<const std::byte> body)
+{
+    if (type == 'E')
+        was_denied_ = protocol::read_error(body).sqlstate.value_or("").starts_with("42");
+    server_talk::on_answer_message(type, body);
 }
 
 error_code position_talk::on_row(std::span<const std::byte> body)

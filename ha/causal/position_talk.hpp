@@ -26,6 +26,7 @@ public:
     std::optional<wal_position> position() const { return position_; }
 
 private:
+    void on_answer_message(char type, std::span<const std::byte> body) override;
     error_code on_row(std::span<const std::byte> body) override;
     void on_refusal() override { position_.reset(); }
 
@@ -33,6 +34,7 @@ private:
     bool may_prepare_ = true;
     bool may_identify_ = true;
     bool is_identified_ = false;
+    bool was_denied_ = false;  // the last error was about a privilege or a missing function
     std::set<std::string_view> prepared_;        // on this connection
     std::optional<std::uint64_t> crash_marker_;  // no connection outlives a crash
     std::optional<wal_position> position_;

@@ -16,7 +16,8 @@ namespace {
 bool is_plain_set(const routing::statement_facts& facts)
 {
     if (facts.kind != routing::statement_kind::set ||
-        facts.change != routing::setting_change::set || facts.is_from_current)
+        facts.change != routing::setting_change::set || facts.is_from_current ||
+        facts.effects_unknown)
         return false;
     return facts.name == "application_name" ||
            (std::ranges::binary_search(unprivileged_settings, facts.name) &&
@@ -71,6 +72,9 @@ bool suits_common_pool(session_state& session, const request_framing& framing)
     if (framing.type == request_framing::kind::query)
         return text_suits_common_pool(session, request.facts, may_set);
     if (framing.type != request_framing::kind::extended) return false;
+    // A long statement, or the description of its parameters, may pin the session.
+    constexpr std::size_t parse_bytes_max = 16UL * 1024;
+    if (framing.bytes > parse_bytes_max && request.count('P') > 0) return false;
     // No portal outlasts a request here, so an Execute runs nothing without its Bind.
     return std::ranges::all_of(request.items, [&](const request_message& item) {
         if (item.type != 'B') return std::string_view{"PDECHS"}.contains(item.type);

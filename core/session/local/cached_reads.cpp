@@ -278,6 +278,7 @@ cache_refusal cached_reads::begin_recording(const cacheable_read& read, std::str
                                             static_cast<std::size_t>(settings.memqcache_maxcache) +
                                                 other_reply_bytes);
     recorded_->awaited_ticket = awaited;
+    recorded_->reporter = client.cluster().causal.reporter_of(node);
     return cache_refusal::none;
 }
 
@@ -300,6 +301,7 @@ runtime::task<> cached_reads::wait_for_replay()
     } while (co_await client.wait_for_event(event_causal, until - loop.now()));
     admission.end_wait(until - loop.now());
     if (recorded->awaited_ticket) co_return;
+    recorded->reporter = cluster.causal.reporter_of(recorded->node());
     auto& replayed = cluster.cache->replayed_ticket(loop.index(), recorded->node());
     replayed = std::max(replayed, ticket);
     if (recorded->key().empty())
@@ -373,8 +375,12 @@ void cached_reads::store(const server_connection& server)
                              !recorded->awaited_ticket && server.cache_version != 0;
     if (!is_storable || work.progress.has_failed()) return;
     auto& cache = *client.cluster().cache;
-    if (!client.cluster().is_position_known(server))
+    const bool was_other_reporter = recorded->reporter != 0 && server.server_identity != 0 &&
+                                    recorded->reporter != server.server_identity;
+    if (was_other_reporter || !client.cluster().is_position_known(server)) {
+        client.cluster().causal.want();  // the standby may have restarted while the sampler slept
         return cache.count_miss(client.worker.loop.index(), cache_refusal::not_replayed);
+    }
     if (recorded->is_too_large())
         return cache.count_miss(client.worker.loop.index(), cache_refusal::too_large);
     // A result whose tables were written meanwhile would never be served.

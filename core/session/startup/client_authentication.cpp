@@ -315,6 +315,7 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
     is_looked_up_ = has_question && told->credential;
     if (!found.credential) found.credential = told->credential;
     found.roles = told->roles;
+    found.is_listed = told->is_listed;
     co_return found;
 }
 
@@ -418,6 +419,17 @@ task<bool> client_login::authenticate_by_hba(const protocol::startup_result& ask
     if (!facts) co_return false;
     const auto& known = facts->credential;
     using config::hba_method;
+    // As in PgBouncer, the auth_query of a defined name decides who its users are.
+    if (client_.is_defined() && !client_.settings->auth_query.empty() && !known) {
+        const bool is_clear_text = record->method == hba_method::password;
+        const bool has_no_proof =
+            record->method == hba_method::trust || record->method == hba_method::cert;
+        if (is_clear_text && !co_await ask_for_password()) co_return false;
+        if (is_clear_text || (has_no_proof && !facts->is_listed)) {
+            co_await refuse_unknown_user();
+            co_return false;
+        }
+    }
     is_trusted_ = record->method == hba_method::trust &&
                   record->certificate != config::client_certificate::verify_full;
     switch (record->method) {

@@ -222,6 +222,17 @@ def test_auth_query_runs_in_the_database_of_the_client_or_of_auth_dbname(cluster
         assert gate.one("SELECT current_database()", dbname="indirect", user="ann", password="first") == "postgres"
 
 
+def test_a_user_whom_auth_query_leaves_out_is_refused_by_every_method(cluster):
+    query = f'{LOOKUP} auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolname <> \'app\'"'
+    with start(cluster, *(on(cluster.primary, name, query) for name in ("asking", "trusting"))) as gate:
+        gate.write_files({"pool_hba.conf": "host asking all all password\nhost all all all trust\n"})
+        gate.reload()
+        assert gate.one("SELECT 1", dbname="asking", user="ann", password="first") == 1
+        assert gate.one("SELECT 1", dbname="trusting", user="bob") == 1
+        for name in ("asking", "trusting"):
+            assert "authentication failed" in login_error(gate, dbname=name, user="app", password="first")
+
+
 def test_a_missing_database_does_not_keep_an_old_password_valid(cluster):
     primary = cluster.primary
     with start(cluster, on(primary, "*", f"{LOOKUP} user=bob", dbname="")) as gate, wire.Wire(gate.port) as stranger:
