@@ -22,8 +22,11 @@
 #include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
 #include "config/parameters/sample.hpp"
+#include "config/pgbouncer/main_file.hpp"
+#include "config/pgbouncer/pgbouncer_import.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/options/command_line.hpp"
+#include "core/options/process_user.hpp"
 #include "core/process/daemon.hpp"
 #include "core/process/process.hpp"
 #include "core/process/service_manager.hpp"
@@ -74,11 +77,11 @@ void say(const config::diagnostic& what, message_level level_of_notices = messag
     say(level, to_text(what));
 }
 
-/// Reads pgpool.conf and logs its diagnostics. A stop reports only errors, and only a start reports
-/// parameters that have no effect.
+/// Reads the main file and logs its diagnostics. A stop reports only errors, and only a start
+/// reports parameters that have no effect.
 config::config_file load(const core::command_line& call)
 {
-    auto file = config::read_config_file(call.config_file);
+    auto file = config::read_main_file(call.config_file);
     auto& remarks = file.loaded.diagnostics;
     auto warnings = config::warn_if_no_backend(file.loaded.values, call.config_file);
     if (!file.loaded.has_errors()) std::ranges::move(warnings, std::back_inserter(remarks));
@@ -92,20 +95,23 @@ config::config_file load(const core::command_line& call)
 }
 
 /// Null: there are errors, and they have been told.
-core::login_rules_ptr load_login(const core::command_line& call, const config::settings& values)
+core::login_rules_ptr load_login(const core::command_line& call, const config::config_file& file,
+                                 const config::settings& values)
 {
-    auto outcome = core::load_login_rules(values, core::login_files_of(call));
+    auto outcome = core::load_login_rules(values, core::login_files_of(call, file));
     for (const auto& each : outcome.diagnostics) say(each);
     if (!outcome.rules) return nullptr;
     for (const auto& each : core::find_unused_login_files(call, values)) say(each);
-    if (const auto files = core::login_files_in_use(call, values); !files.empty())
+    if (const auto files = core::login_files_in_use(call, file, values); !files.empty())
         say(message_level::log, fmt::format("authentication uses {}", fmt::join(files, ", ")));
     return outcome.rules;
 }
 
-/// Writes the PID file of this process.
-runtime::pid_file take_place(const core::command_line& call, const config::settings& values)
+/// Writes the PID file of this process, if it has one.
+std::optional<runtime::pid_file> take_place(const core::command_line& call,
+                                            const config::settings& values)
 {
+    if (values.pid_file_name.empty()) return std::nullopt;
     auto made =
         runtime::pid_file::create(runtime::pid_file_path(values.pid_file_name, call.config_file));
     if (made.replaced()) {
@@ -137,9 +143,10 @@ int serve(const core::command_line& call)
     if (!call.stays_in_foreground) detached = core::detachment::begin();
     auto file = load(call);
     if (file.loaded.has_errors()) return exit_fatal;
+    if (file.pgbouncer) core::become_process_user(file.pgbouncer->process_user);
     auto secrets = core::digest_secret_files(file, file.loaded.values, call);
-    const auto values = std::make_shared<const config::settings>(
-        core::completed_settings(file.loaded.values, call));
+    const auto values =
+        std::make_shared<const config::settings>(core::completed_settings(file, call));
     runtime::log::configure(*values);
     core::startup_files files{call, std::move(file), std::move(secrets)};
     namespace ha = pgtorii::ha;
@@ -147,7 +154,8 @@ int serve(const core::command_line& call)
         throw ha::watchdog_config_error{"cannot run as a witness: use_watchdog is off",
                                         "Use the pgpool.conf of the other watchdog nodes."};
     }
-    core::configuration first{values, call.is_witness ? nullptr : load_login(call, *values), {}};
+    core::configuration first{
+        values, call.is_witness ? nullptr : load_login(call, files.file, *values), {}};
     if (!call.is_witness && !first.login) return exit_fatal;
     if (values->use_watchdog)
         first.watchdog = ha::read_watchdog_config(*values, call.config_file.string());
@@ -203,6 +211,11 @@ int signal_by_pid_file(const core::command_line& call)
 {
     const auto file = load(call).loaded;
     if (file.has_errors()) return exit_fatal;
+    if (file.values.pid_file_name.empty()) {
+        std::cerr << fmt::format("pgtorii is not running with configuration file \"{}\"\n",
+                                 call.config_file.string());
+        return 1;
+    }
     const auto pid_path = runtime::pid_file_path(file.values.pid_file_name, call.config_file);
     if (call.what == core::verb::reload) return pgtorii::admin::reload_running(pid_path, std::cerr);
     return pgtorii::admin::stop_running(pid_path, call.mode, std::cerr);

@@ -45,14 +45,15 @@ public:
     {
         const auto& values = conf_.values;
         const auto pid_file = runtime::pid_file_path(values.pid_file_name, conf_.file);
-        if (!is_created_by_systemd(pid_file.parent_path()))
+        if (!values.pid_file_name.empty() && !is_created_by_systemd(pid_file.parent_path()))
             check_writable(config::severity::error, "pid_file_name", pid_file,
                            is_config_directory_read_only() ? "'/var/run/postgresql/pgpool.pid'"
                                                            : "'pgtorii.pid'");
         const auto state = std::filesystem::absolute(values.work_dir) / "pgpool_status";
-        check_writable(config::severity::warning, "work_dir", state,
-                       is_config_directory_read_only() ? "'/var/lib/pgtorii'"
-                                                       : quoted_config_directory());
+        if (!values.is_from_pgbouncer_ini)
+            check_writable(config::severity::warning, "work_dir", state,
+                           is_config_directory_read_only() ? "'/var/lib/pgtorii'"
+                                                           : quoted_config_directory());
         if (!values.logging_collector) return;
         // pgtorii creates the log directory at startup, but not its parent.
         auto log = std::filesystem::absolute(values.log_directory);

@@ -36,9 +36,10 @@ namespace pgtorii::admin {
 namespace {
 
 check::configuration configuration_of(const core::command_line& call,
-                                      const config::settings& written)
+                                      const config::config_file& file)
 {
-    const auto files = core::login_files_of(call);
+    const auto& written = file.loaded.values;
+    const auto files = core::login_files_of(call, file);
     auto values = written;
     core::fill_in_check_passwords(values, files);
     auto cluster = ha::cluster_config_of(values);
@@ -77,7 +78,7 @@ std::vector<config::diagnostic> check_muted_notices(const check::configuration& 
 int run_check(const core::command_line& call, std::ostream& out, check_scope scope)
 {
     auto read = check_files(call);
-    auto& outcome = read.configuration;
+    auto& outcome = read.configuration.loaded;
     const auto add = [&](std::vector<config::diagnostic> more) {
         std::ranges::move(more, std::back_inserter(outcome.diagnostics));
     };
@@ -94,7 +95,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
               "servers were not checked, because the configuration files contain errors",
               {}}});
     } else {
-        auto conf = configuration_of(call, outcome.values);
+        auto conf = configuration_of(call, read.configuration);
         add(check::discover_servers(conf, read.tls));
         auto facts = check::probe_servers(conf, read.login, read.tls);
         add(check::verify_discovered(conf, facts));
@@ -147,7 +148,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
             predictions.push_back(suggested->text(call.config_file.string()));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
-    auto files = core::login_files_in_use(call, outcome.values);
+    auto files = core::login_files_in_use(call, read.configuration, outcome.values);
     files.push_back(call.config_file);
     const auto report = config::report_of(outcome, fmt::format("{}", fmt::join(files, ", ")));
     // Print the failover predictions before the report's last line, which is its summary.

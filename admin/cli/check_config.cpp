@@ -3,7 +3,7 @@
 #include "admin/problems/suggestions.hpp"
 #include "config/auth/pcp_conf.hpp"
 #include "config/load/cross_checks.hpp"
-#include "config/load/load.hpp"
+#include "config/pgbouncer/main_file.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/reload/login_files.hpp"
@@ -61,8 +61,8 @@ void check_pcp_users(const std::string& file, std::vector<diagnostic>& diagnosti
 checked_files check_files(const core::command_line& call)
 {
     const std::string file = call.config_file;
-    checked_files read{.configuration = config::load_file(file), .login = nullptr, .tls = {}};
-    auto& outcome = read.configuration;
+    checked_files read{.configuration = config::read_main_file(file), .login = nullptr, .tls = {}};
+    auto& outcome = read.configuration.loaded;
     auto& diagnostics = outcome.diagnostics;
     // At startup a missing file is only a warning, as in Pgpool-II. An explicit check requires it.
     if (is_absent_file(call.config_file))
@@ -76,12 +76,14 @@ checked_files check_files(const core::command_line& call)
         append(config::warn_if_no_backend(outcome.values, file), diagnostics);
         read.tls = check_certificates(outcome.values, file, diagnostics);
     }
-    if (is_read) {
-        auto login = core::load_login_rules(outcome.values, core::login_files_of(call));
+    const bool is_ini = outcome.values.is_from_pgbouncer_ini;
+    if (is_ini ? read.configuration.pgbouncer != nullptr : is_read) {
+        auto login =
+            core::load_login_rules(outcome.values, core::login_files_of(call, read.configuration));
         read.login = std::move(login.rules);
         append(std::move(login.diagnostics), diagnostics);
         append(core::find_unused_login_files(call, outcome.values), diagnostics);
-        check_pcp_users(call.pcp_file, diagnostics);
+        if (!is_ini) check_pcp_users(call.pcp_file, diagnostics);
     }
     config::sort_by_place(diagnostics, file);
     return read;
@@ -90,11 +92,11 @@ checked_files check_files(const core::command_line& call)
 int check_config(const core::command_line& call, std::ostream& out)
 {
     const auto read = check_files(call);
-    const auto report = config::report_of(read.configuration, call.config_file);
+    const auto report = config::report_of(read.configuration.loaded, call.config_file);
     const auto summary = report.text.rfind('\n', report.text.size() - 2) + 1;
     out << report.text.substr(0, summary);
-    if (!read.configuration.has_errors()) {
-        const auto& values = read.configuration.values;
+    if (!read.configuration.loaded.has_errors()) {
+        const auto& values = read.configuration.loaded.values;
         for (const auto& each : {problems::suggest_driver_transactions(values),
                                  problems::suggest_read_write_transactions(values)}) {
             if (each) out << each->text(call.config_file.string()) << '\n';

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/load/load.hpp"
+#include "config/load/config_file.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/options/command_line.hpp"
 #include "core/runtime/tls/tls_context.hpp"
@@ -11,8 +11,8 @@ namespace pgtorii::admin {
 
 /// The result of loading all files that pgtorii reads at startup, and pcp.conf.
 struct checked_files {
-    config::load_outcome configuration;  ///< Has the sorted diagnostics of all files.
-    core::login_rules_ptr login;         ///< Null if there are errors.
+    config::config_file configuration;  ///< Has the sorted diagnostics of all files.
+    core::login_rules_ptr login;        ///< Null if there are errors.
     runtime::tls_contexts tls;
 };
 

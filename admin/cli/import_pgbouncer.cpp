@@ -26,11 +26,12 @@ Usage:
 Options:
   -a, --hba-file=HBA        also write pool_hba.conf, from auth_type or auth_hba_file
   -p, --pool-passwd=PASSWD  add the users of auth_file to this pool_passwd
-  -d, --database=NAME       import the cluster of this database; if repeated, their servers form one cluster
+  -d, --database=NAME       import only the databases on the servers of this one; can be repeated
   -h, --help                show this help
 
 Settings without an equivalent are reported with an alternative, and listed at the end of pgpool.conf. Relative paths
-in FILE are resolved from its directory. FILE is not changed. If it has an error, nothing is written and the exit code is 1.
+in FILE are resolved from its directory. FILE is not changed. If pgtorii could not run from the result, nothing is
+written and the exit code is 1. To run from FILE without converting it, use pgtorii -f FILE.
 )";
 
 const option long_options[] = {
@@ -113,10 +114,12 @@ void print_next_step(const import_options& opts, std::ostream& terminal)
 
 int run(const import_options& opts, std::ostream& out, std::ostream& terminal)
 {
-    const auto imported =
-        config::import_pgbouncer(opts.file, {.databases = opts.databases,
-                                             .pool_passwd = pool_passwd_setting(opts.pool_passwd)});
-    for (const auto& each : imported.diagnostics) terminal << to_text(each) << '\n';
+    const auto imported = config::import_pgbouncer(
+        std::filesystem::absolute(opts.file),
+        {.databases = opts.databases, .pool_passwd = pool_passwd_setting(opts.pool_passwd)});
+    for (const auto& each : imported.loaded.diagnostics) {
+        if (each.level != config::severity::notice) terminal << to_text(each) << '\n';
+    }
     if (imported.has_errors()) return 1;
     // New files get the owner of pgbouncer.ini, because pgtorii usually runs as PgBouncer's user.
     if (!opts.pool_passwd.empty()) {

@@ -41,7 +41,7 @@ constexpr usage_form forms[] = {
 
 constexpr option_row global_options[] = {
     {'a', "hba-file", "FILE", "client authentication rules", "pool_hba.conf"},
-    {'f', "config-file", "FILE", "main configuration file", "pgpool.conf"},
+    {'f', "config-file", "FILE", "main configuration file, or a pgbouncer.ini", "pgpool.conf"},
     {'F', "pcp-file", "FILE", "PCP users and password hashes", "pcp.conf"},
     {'k', "key-file", "FILE",
      "key for encrypted passwords ($PGPOOLKEYFILE, pool_key, ~/.pgpoolkey)", ""},

@@ -1,6 +1,6 @@
 #include "admin/control/control_client.hpp"
 
-#include "config/load/load.hpp"
+#include "config/pgbouncer/main_file.hpp"
 #include "core/listen/control_socket.hpp"
 #include "core/runtime/control/pid_file.hpp"
 
@@ -71,14 +71,15 @@ control_failure no_process_failure(const std::filesystem::path& config_file,
 
 control_client::control_client(const std::filesystem::path& config_file)
 {
-    const auto loaded = config::load_file(config_file);
+    const auto loaded = config::read_main_file(config_file).loaded;
     const auto& pid_file_name = loaded.values.pid_file_name;
     // Don't rely on the default pid_file_name if pgpool.conf is truncated or unreadable: it may
     // name another instance's PID file.
     const bool is_default = !loaded.places.contains("pid_file_name");
     std::filesystem::path pid_file;
     std::vector names{core::control_socket_for(config_file)};
-    if (!is_default || (!loaded.has_errors() && !loaded.places.empty())) {
+    if (!pid_file_name.empty() &&
+        (!is_default || (!loaded.has_errors() && !loaded.places.empty()))) {
         pid_file = runtime::pid_file_path(pid_file_name, config_file);
         names.insert(is_default ? names.end() : names.begin(),
                      core::control_socket_beside(pid_file));

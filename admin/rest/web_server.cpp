@@ -78,8 +78,10 @@ void web_server::start()
     service_.problem_monitor.start();
     const auto& settings = *proxy_.settings();
     const auto& config_file = service_.command_line.config_file;
-    control_listener_.open_control(
-        core::control_socket_beside(runtime::pid_file_path(settings.pid_file_name, config_file)));
+    if (!settings.pid_file_name.empty()) {
+        control_listener_.open_control(core::control_socket_beside(
+            runtime::pid_file_path(settings.pid_file_name, config_file)));
+    }
     control_listener_.open_control(core::control_socket_for(config_file));
     control_listener_.start(proxy_.admin_tasks());
 

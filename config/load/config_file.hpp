@@ -3,6 +3,7 @@
 #include "config/load/load.hpp"
 
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
@@ -12,12 +13,18 @@ namespace pgtorii::config {
 /// The beginning of the message about a name that is not in the parameter table.
 inline constexpr std::string_view unknown_parameter_message = "unknown parameter ";
 
-/// pgpool.conf as it was read at one time. A reload compares two of them.
+struct pgbouncer_access;
+
+/// The main configuration file as it was read at one time. A reload compares two of them.
 struct config_file {
     std::string path;
     load_outcome loaded;
     std::map<std::string, std::string> texts;  ///< The file and its includes, by path.
-    std::set<std::string> secret_files{};      ///< The paths that include_secrets names.
+    std::set<std::string> secret_files{};      ///< The paths of include_secrets or auth_file.
+    /// Set if the file is a pgbouncer.ini without errors.
+    std::shared_ptr<const pgbouncer_access> pgbouncer{};
+    /// The values of the console's SET, by PgBouncer's names.
+    std::map<std::string, std::string> overrides{};
 };
 
 /// Loads the file and its includes, and keeps their text for reread_secret_files().

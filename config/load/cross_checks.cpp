@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 
 namespace pgtorii::config {
 namespace {
@@ -162,6 +163,77 @@ void check_database_names(const settings& values, findings& found)
     }
 }
 
+template <class Slot>
+void check_duplicate_definitions(const std::vector<Slot>& slots, std::string_view parameter,
+                                 findings& found)
+{
+    std::map<std::string_view, std::size_t> indexes;
+    for (std::size_t i = 0; i < slots.size(); ++i) {
+        const auto& definition = slots[i].definition;
+        if (!definition) continue;
+        const auto [first, is_new] = indexes.try_emplace(definition->name, i);
+        if (is_new) continue;
+        found.push_back({severity::error,
+                         fmt::format("{}{}", parameter, i),
+                         {fmt::format("{} is already defined by {}{}", in_quotes(definition->name),
+                                      parameter, first->second),
+                          "Delete one of the definitions."}});
+    }
+}
+
+void check_definitions(const settings& values, findings& found)
+{
+    check_duplicate_definitions(values.database_definitions, "database_definition", found);
+    check_duplicate_definitions(values.user_definitions, "user_definition", found);
+    std::map<std::string, std::size_t> backend_ids;
+    for (std::size_t id = 0; id < values.backends.size(); ++id) {
+        const auto& node = values.backends[id];
+        if (node.configured)
+            backend_ids.emplace(server_host{node.backend_hostname, node.backend_port}.key(), id);
+    }
+    for (std::size_t i = 0; i < values.database_definitions.size(); ++i) {
+        const auto& definition = values.database_definitions[i].definition;
+        if (!definition) continue;
+        const auto refuse = [&](std::string message, std::string hint) {
+            found.push_back({severity::error,
+                             fmt::format("database_definition{}", i),
+                             {std::move(message), std::move(hint)}});
+        };
+        if (definition->name == values.console_database)
+            refuse(fmt::format("database name {} is reserved for the admin console",
+                               in_quotes(definition->name)),
+                   "Choose another name.");
+        if (definition->is_fallback() && has_managed_cluster(values))
+            refuse("the definition of \"*\" leaves no database name for the backends",
+                   "Define each name by itself.");
+        for (const auto& host : definition->hosts) {
+            const auto same = backend_ids.find(host.key());
+            if (same == backend_ids.end()) continue;
+            refuse(fmt::format("host {} of database {} is backend {}", in_quotes(host.name),
+                               in_quotes(definition->name), same->second),
+                   "A defined name does not follow failovers. To give a database of the backends "
+                   "another name, use database_alias_list.");
+        }
+    }
+}
+
+/// Instances that share a port do not coordinate their failovers.
+void check_shared_port(const settings& values, findings& found)
+{
+    if (!values.so_reuseport) return;
+    for (const auto& [name, is_set] :
+         {std::pair{"auto_promote", values.auto_promote},
+          std::pair{"failover_command", !values.failover_command.empty()},
+          std::pair{"use_watchdog", values.use_watchdog}}) {
+        if (!is_set) continue;
+        found.push_back({severity::error,
+                         "so_reuseport",
+                         {fmt::format("so_reuseport cannot be used with {}", name),
+                          "Each instance could promote a different standby. Leave failover to a "
+                          "cluster manager, or turn so_reuseport off."}});
+    }
+}
+
 void check_watchdog(const settings& values, findings& found)
 {
     const auto is_configured = [](const watchdog_node& node) { return node.configured; };
@@ -312,6 +384,8 @@ std::vector<finding> cross_check(const settings& values)
     check_logins(values, found);
     check_password_command(values, found);
     check_database_names(values, found);
+    check_definitions(values, found);
+    check_shared_port(values, found);
     check_address_lists(values, found);
     check_uncoordinated_failover(values, found);
     check_watchdog(values, found);
@@ -323,7 +397,8 @@ std::vector<finding> cross_check(const settings& values)
 
 std::vector<diagnostic> warn_if_no_backend(const settings& values, const std::string& file)
 {
-    if (has_managed_cluster(values) || has_only_definitions(values)) return {};
+    if (has_managed_cluster(values) || has_only_definitions(values) || values.is_from_pgbouncer_ini)
+        return {};
     return {{severity::warning, file, 0, "no backend is configured: clients will be refused",
              "Set backend_hostname0 and backend_port0."}};
 }

@@ -42,7 +42,9 @@ reload_outcome reload(const settings& running, settings fresh, const std::vector
         for (std::size_t i = 0; i < count; ++i) {
             const auto before = row.get(running, i);
             if (row.get(outcome.values, i) == before) continue;
-            const bool is_kept = row.context == context::restart;
+            // Pgpool-II needs a restart to turn TLS on or off, but PgBouncer does not.
+            const bool is_kept = row.context == context::restart &&
+                                 !(running.is_from_pgbouncer_ini && row.name == "ssl");
             (is_kept ? outcome.kept : outcome.changed).push_back(indexed_name(row, i));
             if (!is_kept) continue;
             const auto failure = row.set(outcome.values, i, row, before);

@@ -2,6 +2,7 @@
 
 #include "config/load/reload.hpp"
 #include "config/load/written_value.hpp"
+#include "config/parameters/database_names.hpp"
 #include "config/parameters/parameter.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/base/always_assert.hpp"
@@ -163,6 +164,15 @@ struct reload_checker {
         }
     }
 
+    /// pgtorii starts without its auth_file, but a reload must not lock out all users.
+    void check_auth_file() const
+    {
+        for (const auto& path : fresh.secret_files) {
+            if (applied.texts.contains(path) && !fresh.texts.contains(path))
+                refuse(path, "the file can no longer be read", "Restore it, and reload again.");
+        }
+    }
+
     void check_backend(std::size_t id) const
     {
         const auto& server = running.backends[id];
@@ -197,10 +207,16 @@ void check_reload(config_file& fresh, const config_file& applied, const settings
     const bool is_readable = !fresh.loaded.has_errors();
     checker.check_names();
     if (!is_readable) return;
-    const auto has_servers = [](const settings& version) {
-        return !version.backends.empty() || version.backend_discovery != discovery_source::off;
-    };
-    if (!has_servers(fresh.loaded.values) && (has_servers(running) || is_absent_file(fresh.path))) {
+    const auto& values = fresh.loaded.values;
+    if (values.is_from_pgbouncer_ini != running.is_from_pgbouncer_ini) {
+        return checker.refuse(fresh.path, "the file is empty, or its format has changed",
+                              "To change between pgbouncer.ini and pgpool.conf, restart pgtorii.");
+    }
+    if (running.is_from_pgbouncer_ini) return checker.check_auth_file();
+    const bool has_lost_servers = has_managed_cluster(running) ||
+                                  (!has_only_definitions(values) &&
+                                   (has_only_definitions(running) || is_absent_file(fresh.path)));
+    if (!has_managed_cluster(values) && has_lost_servers) {
         return checker.refuse(fresh.path, "the file is missing or configures no backend",
                               "If the configuration has moved, restart pgtorii.");
     }

@@ -2,6 +2,7 @@
 
 #include "config/parameters/words.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -149,7 +150,29 @@ std::optional<pool_mode> take_pool_mode(definition_reader& reader)
     return std::nullopt;
 }
 
+/// Rejects the startup parameters that are not settings, because they would redirect the login.
+std::vector<std::pair<std::string, std::string>> take_settings(definition_reader& reader)
+{
+    auto taken = reader.take_all("set.");
+    for (const auto& [name, value] : taken) {
+        const auto lower = lower_case(name);
+        if (lower == "user" || lower == "database" || lower == "replication" ||
+            lower == "options" || lower.starts_with("_pq_."))
+            reader.fail(fmt::format("{} is not a setting of a session", in_quotes(name)),
+                        "Use the keys user and dbname, and one set.NAME for each setting.");
+    }
+    return taken;
+}
+
 }  // namespace
+
+std::string server_host::key() const
+{
+    const auto lower = lower_case(name);
+    const bool is_local =
+        name.starts_with('/') || lower == "localhost" || name == "127.0.0.1" || name == "::1";
+    return fmt::format("{} {}", is_local ? "" : lower, port);
+}
 
 boost::system::result<database_definition, problem> parse_database_definition(std::string text)
 {
@@ -176,7 +199,7 @@ boost::system::result<database_definition, problem> parse_database_definition(st
     parsed.auth_dbname = reader.take_name("auth_dbname");
     if (parsed.auth_user.empty() && !parsed.auth_query.empty())
         reader.fail("auth_query requires auth_user");
-    parsed.settings = reader.take_all("set.");
+    parsed.settings = take_settings(reader);
     if (auto failure = reader.finish()) return std::move(*failure);
     parsed.text = std::move(text);
     return parsed;

@@ -20,6 +20,9 @@ struct server_host {
     std::string name;  ///< A leading slash denotes a socket directory.
     int port = 0;
     bool operator==(const server_host&) const = default;
+
+    /// Identifies the server. Loopback addresses and socket directories with one port are equal.
+    std::string key() const;
 };
 
 /// A database name that has its own servers. An unset member takes the value of a parameter.

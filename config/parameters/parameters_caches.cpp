@@ -77,7 +77,8 @@ constexpr parameter relation_cache_and_misc_rows[] = {
         .old_name_of("work_dir"),
     row<&settings::pid_file_name>(
         "pid_file_name", "/var/run/postgresql/pgpool.pid",
-        "Path of the process id file; a relative path is taken from the directory of pgpool.conf."),
+        "Path of the process id file; a relative path is taken from the directory of pgpool.conf. "
+        "If empty, none is written."),
     row<&settings::relcache_expire>(
         "relcache_expire", "0", "Lifetime of cached catalog lookups; 0 means they never expire.")
         .range(0, int64_max),

@@ -6,9 +6,7 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <charconv>
-#include <tuple>
 
 namespace pgtorii::config {
 namespace {
@@ -56,12 +54,7 @@ std::optional<problem> conf_writer::set(const std::string& name, const std::stri
     // quote.
     std::erase(comment, '\'');
     if (!comment.empty()) text += fmt::format("  # {}", printable(comment));
-    const auto same = std::ranges::find_if(
-        lines_, [&](const line& each) { return each.row == row && each.index == index; });
-    if (same == lines_.end())
-        lines_.push_back({row, index, std::move(text)});
-    else
-        same->text = std::move(text);
+    lines_[{index, row}] = std::move(text);
     return std::nullopt;
 }
 
@@ -74,17 +67,13 @@ std::string conf_writer::text() const
 
 std::string conf_writer::text_of(const section& part) const
 {
-    std::vector<const line*> section_lines;
-    for (const auto& each : lines_) {
-        if (each.row >= part.rows.data() && each.row < part.rows.data() + part.rows.size())
-            section_lines.push_back(&each);
+    std::string output;
+    for (const auto& row : part.rows) {
+        for (const auto& [key, line] : lines_) {
+            if (key.second == &row) output += line + '\n';
+        }
     }
-    if (section_lines.empty()) return {};
-    std::ranges::sort(section_lines, {},
-                      [](const line* each) { return std::tuple{each->index, each->row}; });
-    auto output = fmt::format("\n# {}\n", part.name);
-    for (const auto* const each : section_lines) output += each->text + '\n';
-    return output;
+    return output.empty() ? output : fmt::format("\n# {}\n{}", part.name, output);
 }
 
 }  // namespace pgtorii::config

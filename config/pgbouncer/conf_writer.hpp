@@ -5,10 +5,11 @@
 #include "config/text/problem.hpp"
 
 #include <cstddef>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
+#include <utility>
 
 namespace pgtorii::config {
 
@@ -26,16 +27,10 @@ public:
     std::string text() const;
 
 private:
-    struct line {
-        const parameter* row;
-        std::size_t index;
-        std::string text;
-    };
-
     std::string text_of(const section& part) const;
 
     settings values_;
-    std::vector<line> lines_;
+    std::map<std::pair<std::size_t, const parameter*>, std::string> lines_;  // by index and row
 };
 
 }  // namespace pgtorii::config

@@ -1,18 +1,30 @@
 #include "config/pgbouncer/pgbouncer_conversion.hpp"
 
-#include "config/pgbouncer/pgbouncer_rows.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>
+#include <cmath>
 #include <utility>
 
 namespace pgtorii::config {
 namespace {
 
 constexpr std::size_t conversion_diagnostics_max = 100;
+
+/// Parses a number of seconds, which may be fractional as in PgBouncer.
+std::optional<double> parse_ini_seconds(std::string_view text)
+{
+    double seconds = 0;
+    const auto* const end = text.data() + text.size();
+    const auto read = std::from_chars(text.data(), end, seconds);
+    if (read.ec != std::errc{} || read.ptr != end || !(seconds >= 0 && seconds <= 1e9))
+        return std::nullopt;
+    return seconds;
+}
 
 }  // namespace
 
@@ -34,7 +46,36 @@ std::optional<std::int64_t> parse_ini_integer(std::string_view text)
     return is_negative ? -number : number;
 }
 
-pgbouncer_conversion::pgbouncer_conversion(const ini_file& file)
+std::expected<std::string, problem> converted_value(const pgbouncer_row& row,
+                                                    const std::string& given)
+{
+    const auto invalid = [&row](std::string_view wanted) {
+        return std::unexpected{
+            problem{fmt::format("the value of {} is not {}", row.name, wanted), {}}};
+    };
+    using enum conversion_kind;
+    if (row.how == number || row.how == flag) {
+        const auto parsed = parse_ini_integer(given);
+        if (!parsed) return invalid(row.how == flag ? "0 or 1" : "an integer");
+        if (row.how == number) return std::to_string(*parsed);
+        return std::string{*parsed != 0 ? "on" : "off"};
+    }
+    if (row.how == seconds || row.how == milliseconds) {
+        const auto parsed = parse_ini_seconds(given);
+        if (!parsed) return invalid("a number of seconds");
+        // Round up, because 0 would disable the timeout.
+        if (row.how == milliseconds) return fmt::format("{:.0f}", std::ceil(*parsed * 1000));
+        return fmt::format("{:.0f}{}", std::ceil(*parsed), *parsed > 0 ? "s" : "");
+    }
+    if (row.choices.empty()) return given;
+    auto word = lower_case(given);
+    if (std::ranges::contains(split_list(row.choices, ','), word)) return word;
+    return invalid(fmt::format("one of {}", row.choices));
+}
+
+pgbouncer_conversion::pgbouncer_conversion(const ini_file& file, std::string path, bool is_direct)
+    : whole_file_{{}, {}, {}, std::move(path), 0},
+      is_direct_(is_direct)
 {
     for (const auto& each : file.entries) {
         if (each.section == "pgbouncer") settings_[each.name] = &each;
@@ -45,6 +86,12 @@ const ini_entry* pgbouncer_conversion::find(std::string_view name) const
 {
     const auto found = settings_.find(name);
     return found == settings_.end() ? nullptr : found->second;
+}
+
+const ini_entry& pgbouncer_conversion::place_of(std::string_view name) const
+{
+    const auto* const entry = find(name);
+    return entry != nullptr ? *entry : whole_file_;
 }
 
 std::string_view pgbouncer_conversion::value(std::string_view name) const
@@ -76,16 +123,17 @@ void pgbouncer_conversion::put(const ini_entry& from, const std::string& paramet
     const auto place = from.line > 0 ? fmt::format("line {}", from.line) : "by default";
     const auto error = conf_.set(parameter, value, fmt::format("{}, {}", from.name, place));
     if (error)
-        warn(from, fmt::format("{} is not imported: {}", from.name, error->message), error->hint);
+        fail(from, fmt::format("cannot use {}: {}", in_quotes(from.name), error->message),
+             error->hint);
+    places_[parameter] = {from.file, from.line};
 }
 
 void pgbouncer_conversion::add(const std::string& parameter, const std::string& value,
                                std::string comment)
 {
     if (const auto error = conf_.set(parameter, value, std::move(comment)))
-        diagnostics_.push_back({severity::warning, "pgpool.conf", 0,
-                                fmt::format("{} is not imported: {}", parameter, error->message),
-                                error->hint});
+        fail(whole_file_, error->message, error->hint);
+    places_[parameter] = {path(), 0};
 }
 
 void pgbouncer_conversion::fail(const ini_entry& where, std::string message, std::string hint)
@@ -96,6 +144,11 @@ void pgbouncer_conversion::fail(const ini_entry& where, std::string message, std
 void pgbouncer_conversion::warn(const ini_entry& where, std::string message, std::string hint)
 {
     report(severity::warning, where, std::move(message), std::move(hint));
+}
+
+void pgbouncer_conversion::note(const ini_entry& where, std::string message, std::string hint)
+{
+    report(severity::notice, where, std::move(message), std::move(hint));
 }
 
 void pgbouncer_conversion::take(std::vector<diagnostic> diagnostics)

@@ -3,10 +3,13 @@
 #include "config/pgbouncer/conf_writer.hpp"
 #include "config/pgbouncer/pgbouncer_databases.hpp"
 #include "config/pgbouncer/pgbouncer_files.hpp"
+#include "config/pgbouncer/pgbouncer_rows.hpp"
 
 #include <cstdint>
+#include <expected>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,11 +19,24 @@ namespace pgtorii::config {
 /// Parses an integer as PgBouncer does: decimal, octal with a leading 0, or hexadecimal with 0x.
 std::optional<std::int64_t> parse_ini_integer(std::string_view text);
 
+/// Returns the value of a setting in the notation of its parameter, or an error if PgBouncer
+/// rejects it.
+std::expected<std::string, problem> converted_value(const pgbouncer_row& row,
+                                                    const std::string& given);
+
 /// The state of a conversion: the settings of pgbouncer.ini, and the pgpool.conf generated so far.
 class pgbouncer_conversion {
 public:
-    explicit pgbouncer_conversion(const ini_file& file);
+    /// `is_direct`: pgtorii runs from the result, and no file is written.
+    pgbouncer_conversion(const ini_file& file, std::string path, bool is_direct);
 
+    /// The path of pgbouncer.ini.
+    const std::string& path() const { return whole_file_.file; }
+    bool is_direct() const { return is_direct_; }
+    /// The place for diagnostics about no particular line.
+    const ini_entry& whole_file() const { return whole_file_; }
+    /// Returns the line of a setting in [pgbouncer], or else whole_file().
+    const ini_entry& place_of(std::string_view name) const;
     /// Returns the last line of a setting in [pgbouncer], or null.
     const ini_entry* find(std::string_view name) const;
     /// Returns the value of a setting, or PgBouncer's default.
@@ -32,74 +48,71 @@ public:
     void put(std::string_view setting, const std::string& parameter);
     void put(std::string_view setting, const std::string& parameter, const std::string& value);
     /// Sets `parameter` for a line in any section of pgbouncer.ini. A value that cannot be imported
-    /// causes a warning.
+    /// is an error.
     void put(const ini_entry& from, const std::string& parameter, const std::string& value);
     /// Sets a parameter that corresponds to no line of pgbouncer.ini.
     void add(const std::string& parameter, const std::string& value, std::string comment);
 
     void fail(const ini_entry& where, std::string message, std::string hint = {});
     void warn(const ini_entry& where, std::string message, std::string hint = {});
+    void note(const ini_entry& where, std::string message, std::string hint = {});
     void take(std::vector<diagnostic> diagnostics);
 
     const conf_writer& conf() const { return conf_; }
+    /// The lines from which the parameters come, by name with index.
+    const std::map<std::string, setting_place>& places() const { return places_; }
     std::vector<diagnostic>& diagnostics() { return diagnostics_; }
 
 private:
     void report(severity level, const ini_entry& where, std::string message, std::string hint);
 
     std::map<std::string_view, const ini_entry*> settings_;
+    ini_entry whole_file_;
+    bool is_direct_;
     conf_writer conf_;
+    std::map<std::string, setting_place> places_;
     std::vector<diagnostic> diagnostics_;
+};
+
+/// A pool_hba.conf, and the line from which each of its lines comes.
+struct converted_hba {
+    std::string path;  ///< Of auth_hba_file, or else of pgbouncer.ini.
+    std::string text{};
+    std::vector<std::size_t> source_lines{};
 };
 
 /// The generated authentication files.
 struct pgbouncer_logins {
-    std::string hba;  ///< pool_hba.conf
+    converted_hba hba;
     std::vector<password_change> passwords;
 };
 
-/// The settings with which PgBouncer looks up users of one database that are not in auth_file.
-struct user_lookup {
-    std::string user;  ///< auth_user; empty if users are not looked up.
-    std::string query;
-    std::string database;  ///< Empty if any database will do; "*" for the client's database.
-    bool operator==(const user_lookup&) const = default;
-};
+/// Returns the entries that are imported: all, or those on the servers of the entries in `wanted`.
+/// Their options auth_user, auth_query and auth_dbname are those that apply to them.
+std::vector<pgbouncer_line> select_databases(pgbouncer_conversion& conversion,
+                                             std::vector<pgbouncer_line> all,
+                                             std::span<const std::string> wanted);
 
-user_lookup lookup_of(const pgbouncer_conversion& conversion, const pgbouncer_database& database);
-/// Returns the auth_query settings of the first database that has an auth_user. pgtorii uses them
-/// for all databases.
-user_lookup first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster);
-/// Whether the users that the imported auth_query finds may connect to this database.
-bool uses_first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
-                       const pgbouncer_database& database);
-
-/// An auth_hba_file.
-struct hba_source {
-    std::string path;
-    std::string text;
-};
+/// Writes a definition for each line of [databases] and [users].
+void convert_definitions(pgbouncer_conversion& conversion,
+                         std::span<const pgbouncer_line> databases,
+                         std::span<const pgbouncer_line> users);
 
 /// Returns a pool_hba.conf that accepts no client that PgBouncer rejects. `users` are the names in
-/// auth_file. `hba_file_rules` is set if auth_type is hba.
-std::string convert_hba(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
-                        const std::vector<std::string>& users,
-                        const std::optional<hba_source>& hba_file_rules);
+/// auth_file. If auth_type is hba, `rules` is the text of the file at `rules_path`.
+converted_hba convert_hba(pgbouncer_conversion& conversion,
+                          std::span<const pgbouncer_line> databases,
+                          const std::vector<std::string>& users, const std::string& rules_path,
+                          std::string_view rules);
 
-/// Converts the authentication settings and passwords. `main_file` is the path of pgbouncer.ini.
-pgbouncer_logins convert_logins(pgbouncer_conversion& conversion, const std::string& main_file,
-                                const pgbouncer_cluster& cluster, const std::string& pool_passwd,
+/// Converts the authentication settings and passwords.
+pgbouncer_logins convert_logins(pgbouncer_conversion& conversion,
+                                std::span<const pgbouncer_line> databases,
                                 const file_source& source);
 
-/// Converts the database names that clients may request, and their mapping to a database and user
-/// on the servers.
-void convert_names(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster);
+void convert_tls(pgbouncer_conversion& conversion);
 
-/// Converts the TLS settings. `main_file` is the path of pgbouncer.ini.
-void convert_tls(pgbouncer_conversion& conversion, const std::string& main_file);
-
-/// Converts the pool modes, pool sizes and connection limits.
-void convert_pools(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
-                   const ini_file& file, const std::vector<password_change>& users);
+/// Converts the settings of the process: its sockets, PID file, log, console and peers.
+void convert_process(pgbouncer_conversion& conversion, std::span<const pgbouncer_line> peers);
 
 }  // namespace pgtorii::config

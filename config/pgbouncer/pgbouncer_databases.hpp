@@ -1,8 +1,8 @@
 #pragma once
 
+#include "config/parameters/definitions.hpp"
 #include "config/pgbouncer/pgbouncer_files.hpp"
 
-#include <cstddef>
 #include <map>
 #include <span>
 #include <string>
@@ -11,49 +11,27 @@
 
 namespace pgtorii::config {
 
-struct server_address {
-    std::string host;  ///< A host name, or the directory of a Unix socket.
-    std::string port;
-
-    /// Returns a key that identifies the server. All local addresses with the same port are equal.
-    std::string key() const;
-    std::string text() const;
-};
-
-/// A line of the section [databases].
-struct pgbouncer_database {
-    const ini_entry* entry = nullptr;  ///< The line in pgbouncer.ini. Not null.
+/// A line of the section [databases], [users] or [peers].
+struct pgbouncer_line {
+    const ini_entry* entry = nullptr;  ///< Not null.
     std::map<std::string, std::string, std::less<>> options;
-    std::vector<server_address> servers;
 
     const std::string& name() const { return entry->name; }
     /// Whether this is the entry "*", which applies to all names without an entry of their own.
-    bool is_fallback() const { return entry->name == "*"; }
+    bool is_fallback() const { return entry->name == database_definition::fallback_name; }
     /// Returns the value of an option, or an empty string.
     std::string_view option(std::string_view name) const;
     /// Returns the database name on the servers; "*" for the fallback entry.
     std::string_view server_dbname() const;
+    /// Returns the server_host::key() of each host.
+    std::vector<std::string> server_keys() const;
 };
 
-/// Interprets a line of [databases]. `sockets` is the Unix socket directory for an entry without a
-/// host.
-pgbouncer_database database_of(const ini_entry& entry, std::vector<connection_option> options,
-                               const std::string& sockets);
+/// Returns the lines of a section that have valid syntax. The last line for a name wins.
+std::vector<pgbouncer_line> lines_of_section(const ini_file& file, std::string_view section);
 
-/// The servers of one cluster, and the databases on them.
-struct pgbouncer_cluster {
-    std::vector<server_address> servers;  ///< Without duplicates.
-    std::vector<const pgbouncer_database*> databases;
-    std::vector<const pgbouncer_database*> others;  ///< The databases on other servers.
-    /// The first entry whose servers were added to the cluster because of a shared database name,
-    /// or null.
-    const pgbouncer_database* joined_by_name = nullptr;
-};
-
-/// Returns the cluster of the first database. Servers that have a database of the same name are
-/// assumed to be a primary and its standbys. If `wanted` names entries, only their servers are
-/// used.
-pgbouncer_cluster choose_cluster(std::span<const pgbouncer_database> all,
-                                 std::span<const std::string> wanted);
+/// Returns the entry that serves `name`, which may be the fallback, or null.
+const pgbouncer_line* find_database_line(std::span<const pgbouncer_line> databases,
+                                         std::string_view name);
 
 }  // namespace pgtorii::config

@@ -157,18 +157,18 @@ private:
     bool is_stopped_ = false;
 };
 
-/// Converts a secret from auth_file to pool_passwd format.
-secret field_of(const std::string& text)
+}  // namespace
+
+secret pool_passwd_field_of(std::string_view text)
 {
     const auto kind = password_entry_of(text).kind;
     if (kind == password_kind::md5 || kind == password_kind::scram) return secret{text};
-    auto field = "TEXT" + text;  // TEXT marks clear text, even one that begins with AES
+    auto field =
+        fmt::format("TEXT{}", text);  // TEXT marks clear text, even one that begins with AES
     secret parsed{field};
     wipe(field);
     return parsed;
 }
-
-}  // namespace
 
 ini_file read_ini(const std::string& path, const file_source& source)
 {
@@ -233,7 +233,8 @@ userlist read_userlist(const std::string& name, std::string_view text)
         } else {
             parsed.names.push_back(*user);
             // No client can log in with an empty password.
-            if (!password->empty()) parsed.entries.push_back({*user, field_of(*password)});
+            if (!password->empty())
+                parsed.entries.push_back({*user, pool_passwd_field_of(*password)});
         }
         if (password) wipe(*password);
     }

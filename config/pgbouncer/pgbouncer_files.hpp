@@ -46,6 +46,9 @@ struct connection_option {
 /// Parses a string such as "host=db1 password='it''s'". Returns nullopt if it is malformed.
 std::optional<std::vector<connection_option>> parse_connection_string(std::string_view text);
 
+/// Converts a password, MD5 hash or SCRAM verifier from PgBouncer's format to that of pool_passwd.
+secret pool_passwd_field_of(std::string_view text);
+
 struct userlist {
     std::vector<std::string> names;  ///< All users, including those without a password.
     /// In pool_passwd format; clear text has the prefix TEXT.

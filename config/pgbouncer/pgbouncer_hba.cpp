@@ -10,7 +10,6 @@
 
 #include <algorithm>
 #include <array>
-#include <set>
 
 namespace pgtorii::config {
 namespace {
@@ -84,20 +83,26 @@ bool is_plain_network(const std::string& field, const std::string& next)
     return true;
 }
 
-/// Returns the part of a record that matches more clients in pgtorii than in PgBouncer 1.18, or an
-/// empty string.
+/// To PgBouncer, such a token is a literal name. pgtorii would have to ask a server about roles.
+bool is_role_token(std::string_view token)
+{
+    return token.starts_with('+') || token == "samerole" || token == "samegroup";
+}
+
+/// Returns the part of a record that matches more clients in pgtorii than in PgBouncer, or an empty
+/// string.
 std::string unsupported_part(const std::vector<std::string>& fields, std::size_t method_at)
 {
     for (const std::size_t at : {1U, 2U}) {
         for (auto& name : hba_parts(fields[at], ",")) {
-            if (name.starts_with('+') || name.starts_with('/') || name.starts_with("\"/") ||
-                name == "samerole" || name == "samegroup")
+            if (is_role_token(name) || name.starts_with('/') || name.starts_with("\"/"))
                 return name;
         }
     }
     if (fields[0] == "local") return {};
     if (fields[0] != "host" && fields[0] != "hostssl" && fields[0] != "hostnossl") return fields[0];
-    return method_at > 3 && is_plain_network(fields[3], fields[4]) ? "" : fields[3];
+    if (method_at == 3) return fields[3];
+    return fields[3] == "all" || is_plain_network(fields[3], fields[4]) ? "" : fields[3];
 }
 
 std::string rejecting_record(const std::vector<std::string>& fields, std::size_t method_at)
@@ -107,47 +112,86 @@ std::string rejecting_record(const std::vector<std::string>& fields, std::size_t
 
 class hba_converter {
 public:
-    hba_converter(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
+    hba_converter(pgbouncer_conversion& conversion, std::span<const pgbouncer_line> databases,
                   const std::vector<std::string>& users)
         : conversion_(conversion),
-          databases_(cluster.databases),
+          databases_(databases),
           users_(users),
           auth_type_(lower_case(conversion.value("auth_type")))
     {
-        for (const auto* const each : databases_) {
-            if (uses_first_lookup(conversion, cluster, *each)) auth_query_databases_.insert(each);
-        }
         const auto tls = lower_case(conversion.value("client_tls_sslmode"));
         requires_certificate_ = tls.starts_with("verify");
         requires_tls_ = tls == "require" || requires_certificate_ || auth_type_ == "cert";
     }
 
-    std::string from_auth_type()
+    converted_hba from_auth_type()
     {
+        const auto& place = conversion_.place_of("auth_type");
         const auto method = method_of(auth_type_, conversion_.value("auth_ldap_options"));
         const auto [is_rest_limited, others] = limit_of(method, {"all"});
-        auto text = fmt::format("# auth_type = {}\n", printable(auth_type_));
+        converted_hba made{place.file};
+        append(made, fmt::format("# auth_type = {}\n", printable(auth_type_)), place.line);
         if (!others.empty()) {
             const auto names = fmt::format("{}", fmt::join(others, ","));
-            text += records(names, !is_rest_limited, method);
-            if (!is_rest_limited) text += records(names, false, "reject");
+            append(made, records(names, !is_rest_limited, method), place.line);
+            if (!is_rest_limited) append(made, records(names, false, "reject"), place.line);
         }
-        return text + records("all", is_rest_limited, method);
+        append(made, records("all", is_rest_limited, method), place.line);
+        append(made, records("replication", limit_of(method, {"replication"}).is_default, method),
+               place.line);
+        warn_of_unchecked_users(method, place);
+        return made;
     }
 
-    std::string from_file(const hba_source& rules)
+    converted_hba from_file(const std::string& path, std::string_view rules)
     {
-        auto text = fmt::format("# auth_hba_file = {}\n", printable(rules.path));
-        file_text lines(rules.text);
-        ini_entry place{{}, {}, {}, rules.path, 0};
+        converted_hba made{path};
+        append(made, fmt::format("# auth_hba_file = {}\n", printable(path)), 0);
+        file_text lines(rules);
+        ini_entry place{{}, {}, {}, path, 0};
+        bool has_record = false;
         while (const auto line = lines.next_line()) {
             ++place.line;
-            text += converted_record(*line, place) + '\n';
+            const auto converted = converted_record(*line, place);
+            has_record |= !hba_parts(converted, " \t").empty();
+            append(made, converted + '\n', place.line);
         }
-        return text;
+        if (has_record) return made;
+        place.line = 0;
+        conversion_.warn(place, "the file has no valid record: no client can log in");
+        append(made, "local all all reject\n", 0);
+        return made;
     }
 
 private:
+    static void append(converted_hba& to, const std::string& lines, std::size_t source_line)
+    {
+        to.text += lines;
+        to.source_lines.insert(to.source_lines.end(),
+                               static_cast<std::size_t>(std::ranges::count(lines, '\n')),
+                               source_line);
+    }
+
+    static bool needs_no_password(std::string_view method)
+    {
+        return method == "trust" || method == "cert";
+    }
+
+    /// Warns where a custom auth_query decides who may log in for PgBouncer, but not for pgtorii.
+    void warn_of_unchecked_users(std::string_view method, const ini_entry& place)
+    {
+        if (!needs_no_password(method) && method != "password") return;
+        const auto is_unchecked = [&](const pgbouncer_line& each) {
+            return !each.option("auth_query").empty() && each.option("user").empty();
+        };
+        if (std::ranges::none_of(databases_, is_unchecked)) return;
+        conversion_.warn(place,
+                         fmt::format("with the method {}, the server decides on the users that "
+                                     "auth_query does not return",
+                                     method),
+                         "To refuse them, use scram-sha-256 or md5.");
+    }
+
     /// The databases in which a method must be restricted to the users in auth_file.
     struct user_limit {
         bool is_default = false;  // The restriction applies by default.
@@ -159,39 +203,41 @@ private:
     /// `named` lists the databases of the HBA record.
     user_limit limit_of(std::string_view method, const std::vector<std::string>& named) const
     {
-        const auto is_limited = [&](const pgbouncer_database* each) {
-            return auth_type_ != "any" && requires_auth_file_user(*each, method);
+        if (auth_type_ == "any") return {};
+        const auto is_limited = [&](const pgbouncer_line& each) {
+            return requires_auth_file_user(each, method);
         };
         const auto has = [&](std::string_view name) { return std::ranges::count(named, name) > 0; };
         const bool is_indirect =
-            has("sameuser") ||
+            has("sameuser") || has("replication") ||
             std::ranges::any_of(named, [](const auto& each) { return each.starts_with('@'); });
-        const auto fallback = std::ranges::find_if(databases_, &pgbouncer_database::is_fallback);
+        const auto fallback = std::ranges::find_if(databases_, &pgbouncer_line::is_fallback);
         user_limit limit;
         limit.is_default = fallback != databases_.end() && !is_indirect
                                ? is_limited(*fallback)
                                : std::ranges::any_of(databases_, is_limited);
-        for (const auto* const each : databases_) {
-            auto name = hba_name(each->name());
-            if (!each->is_fallback() && is_limited(each) != limit.is_default &&
-                (has("all") || has(each->name()) || has(name)))
+        const auto add_exception = [&](std::string_view database) {
+            auto name = hba_name(database);
+            if (has("all") || has(database) || has(name))
                 limit.exceptions.push_back(std::move(name));
+        };
+        for (const auto& each : databases_) {
+            if (!each.is_fallback() && is_limited(each) != limit.is_default)
+                add_exception(each.name());
         }
+        // No server checks the users of the admin console.
+        if (!limit.is_default && needs_no_password(method)) add_exception("pgbouncer");
         return limit;
     }
 
     /// Returns true if this method would accept users that PgBouncer rejects because neither
-    /// auth_file nor auth_query has them. In pgtorii, auth_query applies to all databases or to
-    /// none.
-    bool requires_auth_file_user(const pgbouncer_database& database, std::string_view method) const
+    /// auth_file nor auth_query has them.
+    static bool requires_auth_file_user(const pgbouncer_line& database, std::string_view method)
     {
-        if (method.starts_with("pam") || method.starts_with("ldap") || method == "reject")
-            return false;
-        const bool has_no_password = method == "trust" || method == "cert";
+        if (database.option("auth_user").empty())
+            return needs_no_password(method) || method == "password";
         // With user= in the entry, the server never checks that the client's user exists.
-        if (auth_query_databases_.contains(&database))
-            return has_no_password && !database.option("user").empty();
-        return has_no_password || method == "password" || !auth_query_databases_.empty();
+        return needs_no_password(method) && !database.option("user").empty();
     }
 
     /// Returns the users in auth_file that match a user field of auth_hba_file.
@@ -212,10 +258,11 @@ private:
                         const std::string& method) const
     {
         const auto users = is_limited ? auth_file_users_in("all") : "all";
-        if (users.empty()) return "# auth_file has no users: all clients are rejected.\n";
+        if (users.empty()) return records(databases, false, "reject");
         std::string text;
         if (auth_type_ != "cert") text += fmt::format("local {} {} {}\n", databases, users, method);
-        const bool needs_client_cert = requires_certificate_ && method != "reject";
+        const bool needs_client_cert =
+            requires_certificate_ && method != "reject" && method != "cert";
         return text + fmt::format("{} {} {} all {}{}\n", requires_tls_ ? "hostssl" : "host",
                                   databases, users, method,
                                   needs_client_cert ? " clientcert=verify-ca" : "");
@@ -225,23 +272,21 @@ private:
     {
         auto fields = hba_parts(line, " \t");
         if (fields.empty()) return std::string{line};
-        if (line.contains('@'))
+        if (line.contains('@') && !conversion_.is_direct())
             conversion_.warn(place, "the line may refer to another file, which is not copied",
                              "Copy that file to the directory of pool_hba.conf.");
         std::size_t at = 3;
         while (at < fields.size() && !is_hba_method(fields[at])) ++at;
         if (at >= fields.size()) {
-            conversion_.warn(place,
-                             "the line is not a valid PgBouncer record and is commented out");
+            conversion_.warn(place, "the line is not a valid PgBouncer record and is ignored");
             return fmt::format("# {}", line);
         }
         if (const auto part = unsupported_part(fields, at);
-            !part.empty() && fields[at] != "reject") {
+            !part.empty() && (fields[at] != "reject" || is_role_token(part))) {
             conversion_.warn(
                 place,
-                fmt::format("the line is commented out: PgBouncer may ignore it because of {}",
-                            in_quotes(part)),
-                "To accept these clients, uncomment the line in pool_hba.conf.");
+                fmt::format("the line is ignored: PgBouncer does not support {}", in_quotes(part)),
+                conversion_.is_direct() ? "" : "To apply it, uncomment the line in pool_hba.conf.");
             return fmt::format("# {}", line);
         }
         if (fields[0] == "hostnossl" && requires_tls_)
@@ -250,23 +295,19 @@ private:
         if (fields[at] == "peer") {
             conversion_.warn(place,
                              "peer authentication is not supported: these clients are refused",
-                             "To authenticate them by password, write md5 in pool_hba.conf.");
+                             "To authenticate them by password, write md5.");
             return rejecting_record(fields, at) + "  # was: peer";
         }
         if (fields[0] == "hostssl" && requires_certificate_ && fields[at] != "reject" &&
             fields[at] != "cert")
             fields.emplace_back("clientcert=verify-ca");
+        warn_of_unchecked_users(fields[at], place);
         const auto limit = limit_of(fields[at], hba_parts(fields[1], ","));
         const auto rest = record_of(fields, at, limit.is_default);
         if (!limit.exceptions.empty()) {
             fields[1] = fmt::format("{}", fmt::join(limit.exceptions, ","));
             return record_of(fields, at, !limit.is_default) + '\n' + rest;
         }
-        if (limit.is_default && !auth_query_databases_.empty())
-            conversion_.warn(
-                place, "the record applies only to the users in auth_file",
-                "Add the auth_query users to pool_hba.conf, for the databases that used "
-                "auth_query.");
         return rest;
     }
 
@@ -281,9 +322,8 @@ private:
     }
 
     pgbouncer_conversion& conversion_;
-    const std::vector<const pgbouncer_database*>& databases_;
+    std::span<const pgbouncer_line> databases_;
     const std::vector<std::string>& users_;
-    std::set<const pgbouncer_database*> auth_query_databases_;
     std::string auth_type_;
     bool requires_tls_ = false;
     bool requires_certificate_ = false;
@@ -291,12 +331,13 @@ private:
 
 }  // namespace
 
-std::string convert_hba(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
-                        const std::vector<std::string>& users,
-                        const std::optional<hba_source>& hba_file_rules)
+converted_hba convert_hba(pgbouncer_conversion& conversion,
+                          std::span<const pgbouncer_line> databases,
+                          const std::vector<std::string>& users, const std::string& rules_path,
+                          std::string_view rules)
 {
-    hba_converter converter{conversion, cluster, users};
-    return hba_file_rules ? converter.from_file(*hba_file_rules) : converter.from_auth_type();
+    hba_converter converter{conversion, databases, users};
+    return rules_path.empty() ? converter.from_auth_type() : converter.from_file(rules_path, rules);
 }
 
 }  // namespace pgtorii::config

@@ -7,56 +7,33 @@
 #include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>
-#include <cmath>
-#include <filesystem>
-#include <map>
-#include <optional>
+#include <ranges>
 #include <utility>
 
 namespace pgtorii::config {
 namespace {
 
-/// Returns an SQL identifier, quoted if necessary.
-std::string sql_name(std::string_view name)
+ini_file read_ini_with(const std::string& path, const file_source& source,
+                       const std::map<std::string, std::string>& overrides)
 {
-    const bool is_plain = !name.empty() && std::ranges::all_of(name, [](char c) {
-        return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
-    });
-    if (is_plain && (name.front() < '0' || name.front() > '9')) return std::string{name};
-    std::string output{'"'};
-    for (const char c : name) output += c == '"' ? std::string("\"\"") : std::string(1, c);
-    return output + '"';
-}
-
-std::string replaced(std::string text, std::string_view mark, const std::string& by)
-{
-    const auto at = text.find(mark);
-    return at == text.npos ? text : text.replace(at, mark.size(), by);
-}
-
-/// Parses a number of seconds, which may be fractional as in PgBouncer.
-std::optional<double> seconds_of(std::string_view text)
-{
-    double output = 0;
-    const auto* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data(), end, output);
-    if (read.ec != std::errc{} || read.ptr != end || !(output >= 0 && output <= 1e9))
-        return std::nullopt;
-    return output;
+    auto file = read_ini(path, source);
+    for (const auto& [name, value] : overrides)
+        file.entries.push_back({"pgbouncer", name, value, path, 0});
+    return file;
 }
 
 class importer {
 public:
     importer(const std::string& path, const pgbouncer_import_options& options,
              const file_source& source)
-        : path_(path),
-          options_(options),
+        : options_(options),
           source_(source),
-          file_(read_ini(path, source)),
-          conversion_(file_)
+          file_(read_ini_with(path, source, options.overrides)),
+          conversion_(file_, path, options.is_direct)
     {
     }
 
@@ -65,38 +42,52 @@ public:
         conversion_.take(std::move(file_.diagnostics));
         for (const auto& each : file_.entries) convert_entry(each);
         convert_defaults();
-        read_databases();
-        if (databases_.empty() && !has_errors())
-            conversion_.fail({{}, {}, {}, path_, 0}, "the file defines no databases",
-                             "Add one to [databases], as in: app = host=db1");
+        auto databases = checked_lines("databases", pgbouncer_section::databases);
+        const auto users = checked_lines("users", pgbouncer_section::users);
+        const auto peers = checked_lines("peers", pgbouncer_section::peers);
+        if (databases.empty() && !has_errors()) report_no_databases();
         pgbouncer_import output;
+        convert_process(conversion_, peers);
         if (!has_errors()) {
-            const auto cluster = chosen_cluster();
-            for (const auto* const each : cluster.databases) warn_about_options(*each->entry);
-            for (const auto& each : file_.entries) {
-                if (each.section == "users") warn_about_options(each);
-            }
-            write_servers(cluster);
-            convert_names(conversion_, cluster);
-            auto logins =
-                convert_logins(conversion_, path_, cluster, options_.pool_passwd, source_);
-            convert_tls(conversion_, path_);
-            convert_pools(conversion_, cluster, file_, logins.passwords);
-            write_files();
-            write_console();
-            output.hba = std::move(logins.hba);
+            databases = select_databases(conversion_, std::move(databases), options_.databases);
+            convert_definitions(conversion_, databases, users);
+            convert_pooling();
+            convert_ignored_parameters();
+            convert_tls(conversion_);
+            conversion_.put("auth_file", "pool_passwd",
+                            options_.is_direct ? "" : options_.pool_passwd);
+            auto logins = convert_logins(conversion_, databases, source_);
+            if (!has_errors()) load(logins, output);
+            output.hba = std::move(logins.hba.text);
             output.passwords = std::move(logins.passwords);
         }
+        // Even if the file has errors, commands can find the running process by its PID file.
+        if (has_errors()) output.loaded.values = conversion_.conf().values();
+        output.auth_file = path_of("auth_file");
+        output.loaded.places = conversion_.places();
+        sort_by_place(conversion_.diagnostics(), conversion_.path());
         if (!has_errors()) output.conf = text();
-        std::erase_if(conversion_.diagnostics(),
-                      [](const diagnostic& each) { return each.level == severity::notice; });
-        output.diagnostics = std::move(conversion_.diagnostics());
-        sort_by_place(output.diagnostics, path_);
+        output.loaded.diagnostics = std::move(conversion_.diagnostics());
         return output;
     }
 
 private:
     bool has_errors() { return any_error(conversion_.diagnostics()); }
+
+    std::string path_of(std::string_view setting) const
+    {
+        const auto name = conversion_.value(setting);
+        return name.empty() ? std::string{} : path_beside(conversion_.path(), name);
+    }
+
+    /// PgBouncer runs without databases, which an operator may add later.
+    void report_no_databases()
+    {
+        const bool is_usable = options_.is_direct && !file_.entries.empty();
+        conversion_.take(
+            {{is_usable ? severity::warning : severity::error, conversion_.path(), 0,
+              "the file defines no databases", "Add one to [databases], as in: app = host=db1"}});
+    }
 
     void convert_entry(const ini_entry& entry)
     {
@@ -107,15 +98,16 @@ private:
                                                     in_quotes(entry.name)));
             else if (conversion_.find(entry.name) == &entry)  // the last line wins
                 convert_setting(*row, entry);
-        } else if (entry.section == "databases" || entry.section == "users") {
-            check_options(entry);
-        } else if (entry.section != "peers") {  // a single process needs no peers
+        } else if (entry.section == "databases" || entry.section == "users" ||
+                   entry.section == "peers") {
+            check_syntax(entry);
+        } else {
             conversion_.warn(entry, fmt::format("section {} is not recognized: the line is ignored",
                                                 in_quotes(entry.section)));
         }
     }
 
-    void check_options(const ini_entry& entry)
+    void check_syntax(const ini_entry& entry)
     {
         const auto options = parse_connection_string(entry.value);
         if (!options)
@@ -137,75 +129,68 @@ private:
 
     void convert_setting(const pgbouncer_row& row, const ini_entry& entry)
     {
-        const std::string parameter{row.parameter};
-        const auto put = [&](const std::string& value) {
-            if (!parameter.empty()) conversion_.put(entry, parameter, value);
-        };
-        switch (row.how) {
-        case conversion_kind::text: return put(entry.value);
-        case conversion_kind::number:
-            if (const auto number = parse_ini_integer(entry.value))
-                return put(std::to_string(*number));
-            return fail_value(entry, "an integer");
-        case conversion_kind::flag:
-            if (const auto number = parse_ini_integer(entry.value))
-                return put(*number != 0 ? "on" : "off");
-            return fail_value(entry, "0 or 1");
-        case conversion_kind::seconds:
-        case conversion_kind::milliseconds: return convert_time(row, entry);
-        case conversion_kind::custom:
-        case conversion_kind::ignored: return;
-        case conversion_kind::missing:
-            if (entry.value != row.default_text) warn_of(row, entry, entry.name, entry.value);
-            return;
+        const auto value = converted_value(row, entry.value);
+        if (!value) return conversion_.fail(entry, value.error().message);
+        if (row.how == conversion_kind::ignored)
+            conversion_.note(entry, fmt::format("{} is not needed, and has no effect", entry.name));
+        else if (row.how == conversion_kind::missing || row.how == conversion_kind::refused)
+            report_missing(row, entry, entry.name, entry.value);
+        else if (row.how != conversion_kind::custom && !row.parameter.empty())
+            conversion_.put(entry, std::string{row.parameter}, *value);
+    }
+
+    void report_missing(const pgbouncer_row& row, const ini_entry& entry, std::string_view what,
+                        std::string_view value)
+    {
+        if (value == row.default_text) return;
+        auto message = fmt::format("{} has no equivalent in pgtorii", what);
+        if (row.how == conversion_kind::refused)
+            conversion_.fail(entry, std::move(message), std::string{row.note});
+        else
+            conversion_.warn(entry, std::move(message), std::string{row.note});
+    }
+
+    /// Returns the lines of a section, with numbers and keywords in their plain form.
+    std::vector<pgbouncer_line> checked_lines(std::string_view name, pgbouncer_section section)
+    {
+        auto lines = lines_of_section(file_, name);
+        name.remove_suffix(1);
+        for (auto& line : lines) {
+            for (auto& [option, value] : line.options) {
+                const auto* const row = find_pgbouncer_row(section, option);
+                // An unknown name may be a part of a password that lacks its quotes.
+                const bool is_shown = row != nullptr || !line.options.contains("password");
+                const auto what =
+                    fmt::format("{} of {} {}", is_shown ? printable(option) : "an option", name,
+                                in_quotes(line.name()));
+                if (row == nullptr)
+                    conversion_.warn(*line.entry,
+                                     fmt::format("{} is not recognized and is ignored", what));
+                else
+                    check_option(*row, *line.entry, what, value);
+            }
         }
+        return lines;
     }
 
-    void convert_time(const pgbouncer_row& row, const ini_entry& entry)
+    void check_option(const pgbouncer_row& row, const ini_entry& entry, const std::string& what,
+                      std::string& value)
     {
-        const auto seconds = seconds_of(entry.value);
-        if (!seconds) return fail_value(entry, "a number of seconds");
-        constexpr double thousand = 1000;
-        // Round up, because 0 would disable the timeout.
-        const auto value =
-            row.how == conversion_kind::milliseconds
-                ? fmt::format("{:.0f}", std::ceil(*seconds * thousand))
-                : fmt::format("{:.0f}{}", std::ceil(*seconds), *seconds > 0 ? "s" : "");
-        conversion_.put(entry, std::string{row.parameter}, value);
-    }
-
-    /// An invalid value is an error, because PgBouncer also rejects such a file.
-    void fail_value(const ini_entry& entry, std::string_view wanted)
-    {
-        conversion_.fail(entry, fmt::format("the value of {} is not {}", entry.name, wanted));
-    }
-
-    void warn_of(const pgbouncer_row& row, const ini_entry& entry, std::string_view what,
-                 const std::string& value)
-    {
-        const auto line = std::ranges::find(databases_, &entry, &pgbouncer_database::entry);
-        const auto name =
-            line == databases_.end() ? std::string_view{entry.name} : line->server_dbname();
-        auto hint = replaced(std::string{row.note}, "{name}", sql_name(name));
-        hint = replaced(std::move(hint), "{value}", value);
-        conversion_.warn(entry, fmt::format("{} has no equivalent in pgtorii", what),
-                         printable(hint));
-    }
-
-    /// Warns about the options in a connection string that have no equivalent.
-    void warn_about_options(const ini_entry& entry)
-    {
-        const bool is_database = entry.section == "databases";
-        const auto options = parse_connection_string(entry.value);
-        for (const auto& [name, value] : *options) {
-            const auto* const row = find_pgbouncer_row(
-                is_database ? pgbouncer_section::databases : pgbouncer_section::users, name);
-            const auto what = fmt::format("{} of {} {}", printable(name),
-                                          is_database ? "database" : "user", in_quotes(entry.name));
-            if (row == nullptr)
-                conversion_.warn(entry, fmt::format("{} is not recognized and is ignored", what));
-            else if (row->how == conversion_kind::missing)
-                warn_of(*row, entry, what, value);
+        if (row.how == conversion_kind::missing) return report_missing(row, entry, what, value);
+        if (row.how == conversion_kind::number) {
+            // Here PgBouncer reads the leading decimal digits.
+            int number = 0;
+            const auto* const end = value.data() + value.size();
+            const auto read = std::from_chars(value.data(), end, number);
+            if (read.ec != std::errc{})
+                return conversion_.fail(entry, fmt::format("{} is not an integer", what));
+            if (read.ptr != end)
+                conversion_.warn(entry, fmt::format("{} is read as {}", what, number));
+            value = std::to_string(number);
+        } else if (const auto converted = converted_value(row, value)) {
+            value = *converted;
+        } else {
+            conversion_.fail(entry, converted.error().message);
         }
     }
 
@@ -214,146 +199,148 @@ private:
     {
         for (const auto& row : pgbouncer_rows()) {
             if (row.parameter.empty() || conversion_.find(row.name) != nullptr) continue;
-            if (find_plain(row.parameter)->default_text == row.default_text) continue;
-            const ini_entry entry{"pgbouncer", std::string{row.name}, std::string{row.default_text},
-                                  path_, 0};
-            convert_setting(row, entry);
+            const auto own = find_plain(row.parameter)->default_text;
+            if (own == row.default_text || (own == "off" && row.default_text == "0")) continue;
+            convert_setting(row, {"pgbouncer", std::string{row.name}, std::string{row.default_text},
+                                  conversion_.path(), 0});
         }
     }
 
-    void read_databases()
+    void convert_pooling()
     {
-        std::string directory{conversion_.value("unix_socket_dir")};
-        if (!directory.starts_with('/')) directory = "/tmp";
-        std::map<std::string_view, std::size_t> places;
-        for (const auto& entry : file_.entries) {
-            if (entry.section != "databases") continue;
-            auto options = parse_connection_string(entry.value);
-            if (!options) continue;
-            auto database = database_of(entry, std::move(*options), directory);
-            const auto [place, is_new] = places.try_emplace(entry.name, databases_.size());
-            if (is_new)
-                databases_.push_back(std::move(database));
-            else
-                databases_[place->second] = std::move(database);  // the last line wins
-        }
-    }
-
-    pgbouncer_cluster chosen_cluster()
-    {
-        for (const auto& each : options_.databases) {
-            if (!std::ranges::contains(databases_, each, &pgbouncer_database::name))
-                conversion_.fail(
-                    {{}, {}, {}, path_, 0},
-                    fmt::format("database {} is not defined in the file", in_quotes(each)));
-        }
-        auto cluster = choose_cluster(databases_, options_.databases);
-        for (const auto* const each : cluster.others)
-            conversion_.warn(
-                *each->entry,
-                fmt::format("database {} is not imported, and its clients are refused: {} is not "
-                            "in the cluster of {}",
-                            in_quotes(each->name()), each->servers.front().text(),
-                            cluster.servers.empty() ? "" : cluster.servers[0].text()),
-                "One pgtorii instance serves one cluster. Use --database to import the other "
-                "cluster separately or, if it is the same cluster, to list all its databases.");
-        if (cluster.joined_by_name != nullptr)
-            conversion_.warn(
-                *cluster.joined_by_name->entry,
-                fmt::format(
-                    "{} is assumed to be in the same cluster as {} because both have database {}",
-                    cluster.joined_by_name->servers.front().text(), cluster.servers[0].text(),
-                    in_quotes(cluster.joined_by_name->server_dbname())),
-                "If it is not, select the databases to import with --database.");
-        return cluster;
-    }
-
-    void write_servers(const pgbouncer_cluster& cluster)
-    {
-        for (std::size_t i = 0; i < cluster.servers.size(); ++i) {
-            const auto& server = cluster.servers[i];
-            conversion_.add(fmt::format("backend_hostname{}", i), server.host, {});
-            conversion_.add(fmt::format("backend_port{}", i), server.port, {});
-            conversion_.add(fmt::format("backend_weight{}", i), "1", {});
-        }
-        if (cluster.servers.size() < 2) {
-            conversion_.add("backend_clustering_mode", "raw",
-                            "use streaming_replication if you add a standby");
-            return;
-        }
-        conversion_.add("backend_clustering_mode", "streaming_replication",
-                        "detects the primary automatically");
-        conversion_.add("load_balance_mode", "on", "off sends all reads to the primary");
-        conversion_.add("causal_reads", "global", "reads see earlier writes");
-    }
-
-    /// Uses PgBouncer's directories but other file names, because both programs may run at once.
-    void write_files()
-    {
-        const std::string sockets{conversion_.value("unix_socket_dir")};
-        if (sockets.starts_with('@')) {
-            conversion_.warn(*conversion_.find("unix_socket_dir"),
-                             "abstract Unix sockets are not supported",
-                             "Set unix_socket_directories to a directory.");
-        } else {
-            conversion_.put("unix_socket_dir", "unix_socket_directories");
-            if (!sockets.empty()) conversion_.put("unix_socket_dir", "pcp_socket_dir");
-        }
-        const auto directory_of = [&](std::string_view setting) {
-            return std::filesystem::path{path_beside(path_, conversion_.value(setting))}
-                .parent_path();
-        };
-        if (!conversion_.value("pidfile").empty())
-            conversion_.put("pidfile", "pid_file_name", directory_of("pidfile") / "pgtorii.pid");
-        const bool has_file = !conversion_.value("logfile").empty();
-        if (has_file) {
-            conversion_.put("logfile", "logging_collector", "on");
-            conversion_.put("logfile", "log_directory", directory_of("logfile"));
-            conversion_.put("logfile", "log_filename", "pgtorii.log");
-            conversion_.put("logfile", "work_dir", directory_of("logfile"));
-        }
-        if (conversion_.number("syslog") != 0) {
-            conversion_.put("syslog", "log_destination", has_file ? "stderr,syslog" : "syslog");
-            const auto facility = upper_case(conversion_.value("syslog_facility"));
-            if (conversion_.find("syslog_facility") != nullptr)
-                conversion_.put("syslog_facility", "syslog_facility", facility);
-        }
+        using namespace std::chrono_literals;
+        const auto& values = conversion_.conf().values();
+        const std::string reset{conversion_.value("server_reset_query")};
+        conversion_.put("server_reset_query", "reset_query_list",
+                        reset.empty() ? "ABORT" : "ABORT;" + reset);
+        conversion_.add("child_life_time", "0",
+                        "only connection_life_time closes idle connections");
+        if (values.server_lifetime == 0s)
+            conversion_.put("server_lifetime", "connection_cache", "off");
+        // PgBouncer's clients wait for an unreachable server as they do for a full pool.
+        constexpr std::chrono::seconds hold_max = 1h;
+        const auto wait = values.query_wait_timeout;
+        conversion_.put(
+            "query_wait_timeout", "failover_hold_timeout",
+            fmt::format("{}s", (wait == 0s ? hold_max : std::min(wait, hold_max)).count()));
+        if (values.max_client_connections == 0)
+            conversion_.fail(conversion_.place_of("max_client_conn"),
+                             "max_client_conn = 0 admits no client");
         const auto size = conversion_.number("max_packet_size");
-        constexpr std::int64_t size_max = 1 << 30;
-        if (size > 0 && size < size_max)
+        if (size > 0 && size < values.message_size_max)
             conversion_.put("max_packet_size", "message_size_max", std::to_string(size));
     }
 
-    void write_console()
+    /// PgBouncer applies the parameters that it tracks, even if they are listed as ignored.
+    void convert_ignored_parameters()
     {
-        const auto admins = conversion_.value("admin_users");
-        const auto readers = conversion_.value("stats_users");
-        if (admins.empty() && readers.empty()) return;
-        conversion_.add("console_database", "pgbouncer", "the admin console, as in PgBouncer");
-        if (!admins.empty()) conversion_.put("admin_users", "admin_users");
-        if (!readers.empty()) conversion_.put("stats_users", "stats_users");
+        const auto tracked = lower_case(fmt::format(
+            "application_name,client_encoding,datestyle,timezone,standard_conforming_strings,{}",
+            conversion_.value("track_extra_parameters")));
+        auto names = split_list(conversion_.value("ignore_startup_parameters"), ',');
+        const auto is_tracked = [all = split_list(tracked, ',')](std::string_view name) {
+            return std::ranges::contains(all, lower_case(name));
+        };
+        if (std::erase_if(names, is_tracked) > 0)
+            conversion_.put("ignore_startup_parameters", "ignore_startup_parameters",
+                            fmt::format("{}", fmt::join(names, ",")));
+    }
+
+    /// Loads the generated files as pgtorii does at startup.
+    void load(const pgbouncer_logins& logins, pgbouncer_import& output)
+    {
+        output.loaded = load_conf();
+        auto access = std::make_shared<pgbouncer_access>();
+        access->hba = load_hba(logins.hba);
+        // The last entry for a user wins.
+        for (const auto& [user, field] : logins.passwords | std::views::reverse)
+            access->passwords.add(user, password_entry_of(field.view()));
+        if (!options_.is_direct) check_password_file(logins.passwords, access->passwords.size());
+        if (const auto path = path_of("auth_file"); !path.empty()) access->files.push_back(path);
+        if (lower_case(conversion_.value("auth_type")) == "hba") {
+            access->files.push_back(logins.hba.path);
+            if (const auto path = path_of("auth_ident_file"); !path.empty() && options_.is_direct) {
+                auto ident = load_ident_maps(path, source_);
+                conversion_.take(std::move(ident.diagnostics));
+                access->maps = std::move(ident.maps);
+                access->files.push_back(path);
+            }
+        }
+        access->process_user = conversion_.value("user");
+        if (!has_errors()) output.access = std::move(access);
+    }
+
+    load_outcome load_conf()
+    {
+        auto loaded = load_text(conversion_.path(), conversion_.conf().text());
+        std::map<std::size_t, setting_place> sources;  // by generated line
+        for (const auto& [name, place] : loaded.places) {
+            if (const auto found = conversion_.places().find(name);
+                found != conversion_.places().end())
+                sources[place.line] = found->second;
+        }
+        for (auto& each : loaded.diagnostics) {
+            const auto& source = sources[each.line];
+            if (!source.file.empty()) each.file = source.file;
+            each.line = source.line;
+            each.instead.reset();
+        }
+        conversion_.take(std::move(loaded.diagnostics));
+        return loaded;
+    }
+
+    pool_hba load_hba(const converted_hba& converted)
+    {
+        auto source = source_;
+        source.read = [&](const std::string& path, std::size_t bytes_max, std::string& bytes) {
+            if (path != converted.path) return source_.read(path, bytes_max, bytes);
+            bytes += converted.text;
+            return 0;
+        };
+        auto loaded = load_pool_hba(converted.path, conversion_.conf().values().ssl, source);
+        const auto relocate = [&converted](auto& item) {
+            if (item.file == converted.path && item.line > 0 &&
+                item.line <= converted.source_lines.size())
+                item.line = converted.source_lines[item.line - 1];
+        };
+        std::ranges::for_each(loaded.diagnostics, relocate);
+        const auto repeated = std::ranges::unique(
+            loaded.diagnostics, {}, [](const diagnostic& each) { return to_text(each); });
+        loaded.diagnostics.erase(repeated.begin(), repeated.end());
+        conversion_.take(std::move(loaded.diagnostics));
+        auto records = loaded.rules.records();
+        std::ranges::for_each(records, relocate);
+        return pool_hba{std::move(records)};
+    }
+
+    void check_password_file(std::span<const password_change> passwords, std::size_t user_count)
+    {
+        auto text = updated_pool_passwd({}, passwords);
+        const auto loaded = load_pool_passwd_text("pool_passwd", text);
+        wipe(text);
+        if (loaded.has_errors() || loaded.entries.size() != user_count)
+            conversion_.fail(conversion_.whole_file(),
+                             "a user name or password cannot be written to pool_passwd",
+                             "A line of that file is limited to 4 kB.");
     }
 
     std::string text()
     {
         std::string output = fmt::format("# Generated from {} by pgtorii import-pgbouncer\n"
                                          "# pgtorii --print-sample-config shows all parameters.\n",
-                                         printable(path_));
+                                         printable(conversion_.path()));
         output += conversion_.conf().text();
-        auto diagnostics = conversion_.diagnostics();
-        if (diagnostics.empty()) return output;
-        sort_by_place(diagnostics, path_);
-        output += "\n# Differences from PgBouncer:\n";
-        for (const auto& each : diagnostics) output += fmt::format("# {}\n", to_text(each));
+        if (conversion_.diagnostics().empty()) return output;
+        output += "\n# Notes on the import:\n";
+        for (const auto& each : conversion_.diagnostics())
+            output += fmt::format("# {}\n", to_text(each));
         return output;
     }
 
-    const std::string& path_;
     const pgbouncer_import_options& options_;
     const file_source& source_;
     ini_file file_;
     pgbouncer_conversion conversion_;
-    std::vector<pgbouncer_database> databases_;
 };
 
 }  // namespace

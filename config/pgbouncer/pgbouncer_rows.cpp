@@ -9,33 +9,36 @@ using enum conversion_kind;
 constexpr auto pgbouncer = pgbouncer_section::pgbouncer;
 constexpr auto databases = pgbouncer_section::databases;
 constexpr auto users = pgbouncer_section::users;
+constexpr auto peers = pgbouncer_section::peers;
 
-constexpr std::string_view global_only_hint =
-    "The setting can only apply to all databases. Set it in [pgbouncer].";
+constexpr std::string_view global_only_hint = "Set it in [pgbouncer].";
+constexpr std::string_view pool_mode_choices = "session, transaction, statement";
+constexpr std::string_view sslmode_choices =
+    "disable, allow, prefer, require, verify-ca, verify-full";
 
 constexpr pgbouncer_row rows[] = {
     // Client connections.
     {pgbouncer, "listen_addr", text, "", "listen_addresses"},
     {pgbouncer, "listen_port", number, "6432", "port"},
-    {pgbouncer, "unix_socket_dir", custom, "/tmp"},
+    {pgbouncer, "unix_socket_dir", custom, "/tmp", "unix_socket_directories"},
     {pgbouncer, "unix_socket_mode", text, "0777", "unix_socket_permissions"},
     {pgbouncer, "unix_socket_group", text, "", "unix_socket_group"},
     {pgbouncer, "max_client_conn", number, "100", "max_client_connections"},
     {pgbouncer, "max_db_client_connections", number, "0"},
     {pgbouncer, "max_user_client_connections", number, "0"},
     {pgbouncer, "listen_backlog", ignored},
-    {pgbouncer, "so_reuseport", ignored},  // pgtorii uses all cores in one process
+    {pgbouncer, "so_reuseport", flag, "0", "so_reuseport"},
     {pgbouncer, "tcp_defer_accept", ignored},
-    {pgbouncer, "peer_id", ignored},  // one process receives all cancel requests
+    {pgbouncer, "peer_id", number, "0"},
 
     // Pools.
-    {pgbouncer, "pool_mode", custom, "session"},
-    {pgbouncer, "default_pool_size", number, "20"},
-    {pgbouncer, "reserve_pool_size", number, "0"},
-    {pgbouncer, "reserve_pool_timeout", ignored},
+    {pgbouncer, "pool_mode", text, "session", "pool_mode", "", pool_mode_choices},
+    {pgbouncer, "default_pool_size", number, "20", "default_pool_size"},
+    {pgbouncer, "reserve_pool_size", number, "0", "reserve_pool_size"},
+    {pgbouncer, "reserve_pool_timeout", milliseconds, "5", "reserve_pool_timeout"},
     {pgbouncer, "min_pool_size", number, "0", "min_pool_size"},
-    {pgbouncer, "max_db_connections", number, "0"},
-    {pgbouncer, "max_user_connections", number, "0"},
+    {pgbouncer, "max_db_connections", number, "0", "max_db_connections"},
+    {pgbouncer, "max_user_connections", number, "0", "max_user_connections"},
     {pgbouncer, "server_reset_query", custom, "DISCARD ALL"},
     {pgbouncer, "server_reset_query_always", missing, "0", "",
      "With pool_mode = transaction, a session keeps its own settings, and other sessions do not "
@@ -44,35 +47,36 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "server_lifetime", seconds, "3600", "server_lifetime"},
     {pgbouncer, "server_connect_timeout", milliseconds, "15", "connect_timeout"},
     {pgbouncer, "server_check_delay", ignored},
-    {pgbouncer, "server_check_query", ignored},
-    {pgbouncer, "server_fast_close", ignored},
+    {pgbouncer, "server_check_query", missing, "<empty>", "",
+     "pgtorii notices a closed connection without a query."},
+    {pgbouncer, "server_fast_close", missing, "0", "",
+     "In session pooling, a connection to a former server closes when its client leaves."},
     {pgbouncer, "server_login_retry", ignored},
-    {pgbouncer, "server_round_robin", ignored},
+    {pgbouncer, "server_round_robin", missing, "0", "",
+     "pgtorii prefers the connection that was used last."},
     {pgbouncer, "pool_idle_timeout", ignored},
     {pgbouncer, "autodb_idle_timeout", ignored},
-    {pgbouncer, "max_prepared_statements", ignored},    // prepared statements always work
-    {pgbouncer, "ignore_startup_parameters", ignored},  // all are passed to the servers
-    {pgbouncer, "track_extra_parameters", ignored},
-    {pgbouncer, "disable_pqexec", missing, "0", "",
-     "To prevent SQL injection, applications must pass values as query parameters."},
+    {pgbouncer, "max_prepared_statements", ignored},  // prepared statements always work
+    {pgbouncer, "ignore_startup_parameters", text, "", "ignore_startup_parameters"},
+    {pgbouncer, "track_extra_parameters", custom, "IntervalStyle"},
+    {pgbouncer, "disable_pqexec", refused, "0", "",
+     "Remove the line. To prevent SQL injection, applications must pass values as query "
+     "parameters."},
 
     // Time limits.
     {pgbouncer, "query_wait_timeout", seconds, "120", "query_wait_timeout"},
     {pgbouncer, "client_idle_timeout", seconds, "0", "client_idle_limit"},
     {pgbouncer, "idle_transaction_timeout", seconds, "0", "idle_in_transaction_timeout"},
     {pgbouncer, "client_login_timeout", seconds, "60", "authentication_timeout"},
-    {pgbouncer, "query_timeout", missing, "0", "",
-     "Set it in PostgreSQL, for a database or a role: ALTER DATABASE ... SET statement_timeout = "
-     "'{value}s'."},
-    {pgbouncer, "transaction_timeout", missing, "0", "",
-     "Set it in PostgreSQL 17 or later, for a database or a role: ALTER DATABASE ... SET "
-     "transaction_timeout = '{value}s'."},
+    {pgbouncer, "query_timeout", seconds, "0", "query_timeout"},
+    {pgbouncer, "transaction_timeout", seconds, "0", "transaction_timeout"},
     {pgbouncer, "query_wait_notify", ignored},  // waiting clients always get a NOTICE
     {pgbouncer, "cancel_wait_timeout", ignored},
     {pgbouncer, "suspend_timeout", ignored},
 
     // Authentication.
-    {pgbouncer, "auth_type", custom, "md5"},
+    {pgbouncer, "auth_type", custom, "md5", "", "",
+     "any, trust, plain, md5, scram-sha-256, cert, hba, pam, ldap"},
     {pgbouncer, "auth_file", custom, ""},
     {pgbouncer, "auth_hba_file", custom, ""},
     {pgbouncer, "auth_ident_file", custom, ""},
@@ -84,32 +88,33 @@ constexpr pgbouncer_row rows[] = {
      "pg_authid "
      "WHERE rolname=$1 AND rolcanlogin"},
     {pgbouncer, "scram_iterations", ignored},
-    {pgbouncer, "admin_users", custom, ""},
-    {pgbouncer, "stats_users", custom, ""},
+    {pgbouncer, "admin_users", text, "", "admin_users"},
+    {pgbouncer, "stats_users", text, "", "stats_users"},
     {pgbouncer, "login_notify_message", missing, "", "", "Notify users by other means."},
 
     // TLS.
-    {pgbouncer, "client_tls_sslmode", custom, "disable"},
-    {pgbouncer, "client_tls_key_file", custom, ""},
-    {pgbouncer, "client_tls_cert_file", custom, ""},
-    {pgbouncer, "client_tls_ca_file", custom, ""},
+    {pgbouncer, "client_tls_sslmode", custom, "disable", "", "", sslmode_choices},
+    {pgbouncer, "client_tls_key_file", custom, "", "ssl_key"},
+    {pgbouncer, "client_tls_cert_file", custom, "", "ssl_cert"},
+    {pgbouncer, "client_tls_ca_file", custom, "", "ssl_ca_cert"},
     {pgbouncer, "client_tls_protocols", custom, "secure"},
     {pgbouncer, "client_tls_ciphers", custom, ""},
     {pgbouncer, "client_tls_ecdhcurve", custom, ""},
-    {pgbouncer, "client_tls_dheparams", ignored},
+    {pgbouncer, "client_tls_dheparams", missing, "auto", "",
+     "pgtorii uses its built-in parameters."},
     {pgbouncer, "client_tls13_ciphers", missing, "", "",
      "OpenSSL's configuration applies. Set Ciphersuites in openssl.cnf."},
-    {pgbouncer, "server_tls_sslmode", custom, "prefer"},
-    {pgbouncer, "server_tls_key_file", custom, ""},
-    {pgbouncer, "server_tls_cert_file", custom, ""},
-    {pgbouncer, "server_tls_ca_file", custom, ""},
+    {pgbouncer, "server_tls_sslmode", custom, "prefer", "backend_ssl_mode", "", sslmode_choices},
+    {pgbouncer, "server_tls_key_file", custom, "", "backend_ssl_key"},
+    {pgbouncer, "server_tls_cert_file", custom, "", "backend_ssl_cert"},
+    {pgbouncer, "server_tls_ca_file", custom, "", "backend_ssl_ca_cert"},
     {pgbouncer, "server_tls_protocols", custom, "secure"},
-    {pgbouncer, "server_tls_ciphers", ignored},  // the servers restrict the ciphers themselves
-    {pgbouncer, "server_tls13_ciphers", ignored},
+    {pgbouncer, "server_tls_ciphers", missing, "default", "", "Set ssl_ciphers on the servers."},
+    {pgbouncer, "server_tls13_ciphers", missing, "", "", "Set ssl_tls13_ciphers on the servers."},
 
     // The log and the process.
     {pgbouncer, "logfile", custom, ""},
-    {pgbouncer, "pidfile", custom, ""},
+    {pgbouncer, "pidfile", custom, "", "pid_file_name"},
     {pgbouncer, "syslog", number, "0"},
     {pgbouncer, "syslog_facility", custom, "daemon"},
     // Not copied, so that the logs of PgBouncer and pgtorii stay distinguishable.
@@ -121,14 +126,13 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "stats_period", ignored},
     {pgbouncer, "verbose", ignored},
     {pgbouncer, "application_name_add_host", flag, "0", "application_name_add_host"},
-    {pgbouncer, "user", missing, "", "",
-     "Start pgtorii as that user, for example with User= in the systemd unit."},
+    {pgbouncer, "user", custom, ""},
     {pgbouncer, "conffile", ignored},
     {pgbouncer, "job_name", ignored},
     {pgbouncer, "service_name", ignored},
 
     // The network.
-    {pgbouncer, "dns_max_ttl", ignored},
+    {pgbouncer, "dns_max_ttl", missing, "15", "", "Host names are resolved every 15 seconds."},
     {pgbouncer, "dns_nxdomain_ttl", ignored},
     {pgbouncer, "dns_zone_check_period", ignored},
     {pgbouncer, "resolv_conf", missing, "", "", "The system's /etc/resolv.conf is used."},
@@ -144,51 +148,45 @@ constexpr pgbouncer_row rows[] = {
 
     // Options in [databases].
     {databases, "host", custom},
-    {databases, "port", custom, "5432"},
+    {databases, "port", number},
     {databases, "dbname", custom},
     {databases, "user", custom},
     {databases, "password", custom},
     {databases, "auth_user", custom},
     {databases, "auth_dbname", custom},
     {databases, "auth_query", custom},
-    {databases, "pool_mode", custom},
-    {databases, "pool_size", custom},
-    {databases, "reserve_pool", custom},
-    {databases, "reserve_pool_size", custom},
-    {databases, "max_db_connections", custom},
-    {databases, "min_pool_size", missing, "", "", global_only_hint},
+    {databases, "pool_mode", custom, "", "", "", pool_mode_choices},
+    {databases, "pool_size", number},
+    {databases, "min_pool_size", number},
+    {databases, "reserve_pool", number},
+    {databases, "reserve_pool_size", number},
+    {databases, "max_db_connections", number},
+    {databases, "max_db_client_connections", number},
+    {databases, "server_lifetime", number},
     {databases, "query_wait_timeout", missing, "", "", global_only_hint},
-    {databases, "server_lifetime", missing, "", "", global_only_hint},
-    {databases, "max_db_client_connections", custom},
-    {databases, "load_balance_hosts", ignored},
-    {databases, "connect_query", missing, "", "",
-     "Move the query's settings to PostgreSQL: ALTER DATABASE {name} SET ..."},
-    {databases, "client_encoding", missing, "", "",
-     "Set it in PostgreSQL: ALTER DATABASE {name} SET client_encoding = '{value}'."},
-    {databases, "datestyle", missing, "", "",
-     "Set it in PostgreSQL: ALTER DATABASE {name} SET datestyle = '{value}'."},
-    {databases, "timezone", missing, "", "",
-     "Set it in PostgreSQL: ALTER DATABASE {name} SET timezone = '{value}'."},
-    {databases, "application_name", missing, "", "",
-     "Servers see the client's application_name. Set PGAPPNAME on the client."},
+    {databases, "load_balance_hosts", custom, "", "", "", "round-robin, disable"},
+    {databases, "connect_query", custom},
+    {databases, "client_encoding", custom},
+    {databases, "datestyle", custom},
+    {databases, "timezone", custom},
+    {databases, "application_name", custom},
 
     // Options in [users].
-    {users, "pool_mode", custom},
-    {users, "max_user_connections", custom},
-    {users, "pool_size", missing, "", "", "Use max_user_connections instead."},
-    {users, "reserve_pool_size", ignored},
-    {users, "query_timeout", missing, "", "",
-     "Set it in PostgreSQL: ALTER ROLE {name} SET statement_timeout = '{value}s'."},
-    {users, "transaction_timeout", missing, "", "",
-     "Set it in PostgreSQL 17 or later: ALTER ROLE {name} SET transaction_timeout = '{value}s'."},
-    {users, "idle_transaction_timeout", missing, "", "",
-     "Set it in PostgreSQL: ALTER ROLE {name} SET idle_in_transaction_session_timeout = "
-     "'{value}s'."},
-    {users, "query_wait_timeout", missing, "", "",
-     "The setting can only apply to all users. Set it in [pgbouncer]."},
-    {users, "client_idle_timeout", missing, "", "",
-     "The setting can only apply to all users. Set it in [pgbouncer]."},
-    {users, "max_user_client_connections", custom},
+    {users, "pool_mode", custom, "", "", "", pool_mode_choices},
+    {users, "pool_size", number},
+    {users, "reserve_pool_size", number},
+    {users, "max_user_connections", number},
+    {users, "max_user_client_connections", number},
+    {users, "query_timeout", number},
+    {users, "transaction_timeout", number},
+    {users, "idle_transaction_timeout", number},
+    {users, "client_idle_timeout", number},
+    {users, "query_wait_timeout", missing, "", "", global_only_hint},
+
+    // Options in [peers].
+    {peers, "host", custom},
+    {peers, "port", number},
+    {peers, "pool_size", ignored},
 };
 
 }  // namespace

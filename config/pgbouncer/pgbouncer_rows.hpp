@@ -8,7 +8,7 @@
 namespace pgtorii::config {
 
 /// The section of pgbouncer.ini that contains a setting.
-enum class pgbouncer_section : std::uint8_t { pgbouncer, databases, users };
+enum class pgbouncer_section : std::uint8_t { pgbouncer, databases, users, peers };
 
 enum class conversion_kind : std::uint8_t {
     text,          ///< The value is copied unchanged.
@@ -19,6 +19,7 @@ enum class conversion_kind : std::uint8_t {
     custom,        ///< Dedicated code converts the setting together with related ones.
     ignored,       ///< pgtorii does not need the setting.
     missing,       ///< pgtorii has no equivalent; `note` gives an alternative.
+    refused,       ///< Like `missing`, but an error, because the setting restricts clients.
 };
 
 struct pgbouncer_row {
@@ -27,12 +28,13 @@ struct pgbouncer_row {
     conversion_kind how = conversion_kind::custom;
     /// PgBouncer's default.
     std::string_view default_text{};
-    /// The pgpool.conf parameter that gets the value or the default. Empty if dedicated code sets
-    /// it.
+    /// The pgpool.conf parameter that gets the value or the default, if there is exactly one. For a
+    /// custom row, the parameter that SHOW CONFIG shows.
     std::string_view parameter{};
-    /// The hint for a setting without an equivalent. {name} is replaced by the SQL identifier of
-    /// the database or user, and {value} by the value.
+    /// The hint for a setting without an equivalent.
     std::string_view note{};
+    /// If not empty, the valid words, separated by commas.
+    std::string_view choices{};
 };
 
 /// The settings of PgBouncer 1.18 to 1.25.

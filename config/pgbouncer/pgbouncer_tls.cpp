@@ -47,11 +47,7 @@ bool is_cipher_alias(std::string_view ciphers)
 
 class tls_converter {
 public:
-    tls_converter(pgbouncer_conversion& conversion, const std::string& main_file)
-        : conversion_(conversion),
-          ini_path_(main_file)
-    {
-    }
+    explicit tls_converter(pgbouncer_conversion& conversion) : conversion_(conversion) {}
 
     /// Returns whether clients may use TLS.
     bool write_client_tls()
@@ -99,41 +95,41 @@ public:
         return true;
     }
 
-    /// pgtorii has one minimum TLS version for clients and servers, so the older one is used.
+    /// pgtorii has one minimum TLS version for clients and servers, so the newer one is used.
     void write_version(bool has_clients, bool has_servers)
     {
-        constexpr std::string_view names[] = {"client_tls_protocols", "server_tls_protocols"};
-        const bool is_used[] = {has_clients, has_servers};
-        const ini_entry* from = nullptr;
-        std::size_t oldest = versions.size();
-        for (std::size_t side = 0; side < 2; ++side) {
-            if (!is_used[side]) continue;
-            const auto version = oldest_version(conversion_.value(names[side]));
-            if (version >= oldest) continue;
-            oldest = version;
-            from = conversion_.find(names[side]);
-        }
-        if (from != nullptr)
-            conversion_.put(*from, "ssl_min_protocol_version",
-                            std::string{versions[oldest].pgtorii_name});
+        if (!has_clients && !has_servers) return;
+        std::string_view strict = has_clients ? "client_tls_protocols" : "server_tls_protocols";
+        std::string_view lax = has_servers ? "server_tls_protocols" : strict;
+        const auto version_of = [this](std::string_view setting) {
+            return oldest_version(conversion_.value(setting));
+        };
+        if (version_of(strict) < version_of(lax)) std::swap(strict, lax);
+        const std::string version{versions[version_of(strict)].pgtorii_name};
+        if (conversion_.find(strict) != nullptr)
+            conversion_.put(strict, "ssl_min_protocol_version", version);
+        if (version_of(strict) != version_of(lax))
+            conversion_.warn(conversion_.place_of(conversion_.find(lax) != nullptr ? lax : strict),
+                             fmt::format("both clients and servers need at least {}", version),
+                             "Give client_tls_protocols and server_tls_protocols the same value.");
     }
 
 private:
     void put_file(std::string_view setting, const std::string& parameter)
     {
         const auto name = conversion_.value(setting);
-        if (!name.empty()) conversion_.put(setting, parameter, path_beside(ini_path_, name));
+        if (!name.empty())
+            conversion_.put(setting, parameter, path_beside(conversion_.path(), name));
     }
 
     pgbouncer_conversion& conversion_;
-    const std::string& ini_path_;
 };
 
 }  // namespace
 
-void convert_tls(pgbouncer_conversion& conversion, const std::string& main_file)
+void convert_tls(pgbouncer_conversion& conversion)
 {
-    tls_converter tls(conversion, main_file);
+    tls_converter tls(conversion);
     const bool has_clients = tls.write_client_tls();
     const bool has_servers = tls.write_servers();
     tls.write_version(has_clients, has_servers);

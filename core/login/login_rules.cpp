@@ -3,6 +3,7 @@
 #include "config/auth/password_cipher.hpp"
 #include "config/auth/pool_passwd.hpp"
 #include "config/parameters/definitions.hpp"
+#include "config/pgbouncer/pgbouncer_import.hpp"
 #include "config/text/text.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/login/ldap_check.hpp"
@@ -157,6 +158,11 @@ password_file read_passwords(const config::settings& settings, const login_files
                              std::vector<config::diagnostic>& remarks)
 {
     password_file read;
+    if (files.pgbouncer) {
+        for (const auto& [user, entry] : files.pgbouncer->passwords.all())
+            read.entries.add(user, {entry.kind, entry.value.copy()});
+        return read;
+    }
     const auto path = path_in(files, settings.pool_passwd);
     if (!settings.pool_passwd.empty() && !is_absent_file(path)) {
         auto outcome = config::load_pool_passwd(path);
@@ -188,14 +194,13 @@ bool names_roles(const login_rules& rules)
 }
 
 /// Only a warning, because the other authentication methods work without the library.
-void check_ldap_library(const login_rules& rules, const login_files& files,
-                        std::vector<config::diagnostic>& diagnostics)
+void check_ldap_library(const login_rules& rules, std::vector<config::diagnostic>& diagnostics)
 {
-    if (std::ranges::count(rules.hba.records(), config::hba_method::ldap,
-                           &config::hba_record::method) == 0)
-        return;
+    const auto record = std::ranges::find(rules.hba.records(), config::hba_method::ldap,
+                                          &config::hba_record::method);
+    if (record == rules.hba.records().end()) return;
     if (const auto failure = ldap_load_error()) {
-        diagnostics.push_back({severity::warning, files.hba, 0,
+        diagnostics.push_back({severity::warning, record->file, 0,
                                "LDAP authentication will fail: " + *failure,
                                "Install the package libldap2, libldap-2.5-0 or openldap."});
     }
@@ -301,19 +306,22 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
     made->installation_secret = make_installation_secret(settings, files);
     made->interfaces = interfaces_of_machine();
     bool is_sound = true;
-    if (settings.enable_pool_hba) {
+    if (files.pgbouncer) {
+        made->hba = files.pgbouncer->hba;
+        made->maps = files.pgbouncer->maps;
+    } else if (settings.enable_pool_hba) {
         auto hba = config::load_pool_hba(files.hba, settings.ssl);
         is_sound = take(hba, outcome.diagnostics);
         made->hba = std::move(hba.rules);
-        check_ldap_library(*made, files, outcome.diagnostics);
         const auto ident_path = path_in(files, ident_file_name);
         if (!is_absent_file(ident_path)) {
             auto maps = config::load_ident_maps(ident_path);
             is_sound = take(maps, outcome.diagnostics) && is_sound;
             made->maps = std::move(maps.maps);
         }
-        made->names_roles = names_roles(*made);
     }
+    check_ldap_library(*made, outcome.diagnostics);
+    made->names_roles = names_roles(*made);
     if (add_pool_passwd(*made, settings, files, running, outcome) && is_sound)
         outcome.rules = std::move(made);
     return outcome;
@@ -322,6 +330,8 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
 login_rules_outcome reload_pool_passwd(const config::settings& settings, const login_files& files,
                                        const login_rules_ptr& running)
 {
+    // Rules that are converted from a pgbouncer.ini may list the users of its auth_file.
+    if (files.pgbouncer) return load_login_rules(settings, files, running);
     login_rules_outcome outcome;
     auto made = std::make_shared<login_rules>(*running);
     made->credentials.clear();

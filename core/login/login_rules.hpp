@@ -3,6 +3,7 @@
 #include "config/auth/ident_map.hpp"
 #include "config/auth/pool_hba.hpp"
 #include "config/auth/pool_passwd.hpp"
+#include "config/load/config_file.hpp"
 #include "config/parameters/settings.hpp"
 #include "config/text/problem.hpp"
 #include "core/login/credential.hpp"
@@ -26,6 +27,8 @@ struct login_files {
     std::string directory;
     std::string hba;
     std::string key;  ///< .pgpoolkey; empty: there is none.
+    /// If set, it takes the place of all these files.
+    std::shared_ptr<const config::pgbouncer_access> pgbouncer{};
 };
 
 /// Who may log in and how, as the files say it. Immutable; a reload makes another one.

@@ -1,5 +1,6 @@
 #include "core/reload/login_files.hpp"
 
+#include "config/pgbouncer/pgbouncer_import.hpp"
 #include "core/base/absent_file.hpp"
 
 #include <fmt/format.h>
@@ -33,8 +34,10 @@ bool requires_authentication(const fs::path& hba_file)
 }  // namespace
 
 std::vector<std::string> login_files_in_use(const command_line& invocation,
+                                            const config::config_file& file,
                                             const config::settings& values)
 {
+    if (file.pgbouncer) return file.pgbouncer->files;
     const auto directory = invocation.config_file.parent_path();
     std::vector<std::string> found;
     const auto add = [&found](const fs::path& path) {
@@ -53,6 +56,7 @@ std::vector<config::diagnostic> find_unused_login_files(const command_line& invo
                                                         const config::settings& values)
 {
     using config::severity;
+    if (values.is_from_pgbouncer_ini) return {};
     const auto directory = invocation.config_file.parent_path();
     std::vector<config::diagnostic> found;
     const auto check_overridden = [&](const char* name, const fs::path& used, char option) {

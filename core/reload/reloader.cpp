@@ -2,6 +2,7 @@
 
 #include "config/load/reload_checks.hpp"
 #include "config/parameters/names.hpp"
+#include "config/pgbouncer/main_file.hpp"
 #include "core/base/scope_exit.hpp"
 #include "core/reload/login_files.hpp"
 #include "core/runtime/log/log.hpp"
@@ -63,7 +64,8 @@ void check_new_patroni_urls(config::config_file& fresh, const config::settings& 
 std::string next_refresh_command(const config::config_file& applied,
                                  const config::settings& running)
 {
-    auto file = config::read_config_file(applied.path);
+    if (applied.pgbouncer) return {};
+    auto file = config::read_main_file(applied.path);
     config::check_reload(file, applied, running);
     check_new_patroni_urls(file, running);
     return (file.loaded.has_errors() ? running : file.loaded.values).secret_refresh_command;
@@ -71,10 +73,11 @@ std::string next_refresh_command(const config::config_file& applied,
 
 }  // namespace
 
-config::settings completed_settings(config::settings values, const command_line& call,
+config::settings completed_settings(const config::config_file& file, const command_line& call,
                                     const config::settings* running)
 {
-    fill_in_check_passwords(values, login_files_of(call), running);
+    auto values = file.loaded.values;
+    fill_in_check_passwords(values, login_files_of(call, file), running);
     if (call.is_debug && values.log_min_messages > message_level::debug1)
         values.log_min_messages = message_level::debug1;
     return values;
@@ -96,16 +99,17 @@ reloader::reloader(runtime::executor home, startup_files first, const settings_p
 
 reloader::candidate reloader::read() const
 {
-    candidate fresh{.file = config::read_config_file(invocation_.config_file)};
+    candidate fresh{.file = config::read_main_file(invocation_.config_file)};
     config::check_reload(fresh.file, applied_, *settings_);
     check_new_patroni_urls(fresh.file, *settings_);
     if (fresh.file.loaded.has_errors()) return fresh;
     fresh.secrets = digest_secret_files(
         fresh.file, config::reload(*settings_, fresh.file.loaded.values).values, invocation_);
-    fresh.wanted = completed_settings(fresh.file.loaded.values, invocation_, settings_.get());
+    fresh.wanted = completed_settings(fresh.file, invocation_, settings_.get());
     fresh.merged = config::reload(*settings_, fresh.wanted);
     if (login_)
-        fresh.login = load_login_rules(fresh.merged.values, login_files_of(invocation_), login_);
+        fresh.login =
+            load_login_rules(fresh.merged.values, login_files_of(invocation_, fresh.file), login_);
     return fresh;
 }
 
@@ -172,6 +176,34 @@ awaitable<reload_result> reloader::run()
     co_return result;
 }
 
+awaitable<ha::outcome> reloader::override_setting(std::string name, std::string value)
+{
+    co_await lock();
+    const scope_exit release{[this] { unlock(); }};
+    auto file = config::with_override(applied_, name, value);
+    if (!file) co_return ha::refusal{.message = file.error().message, .detail = file.error().hint};
+    const auto settings = std::make_shared<const config::settings>(
+        config::reload(*settings_, completed_settings(*file, invocation_, settings_.get())).values);
+    ha::outcome refused;
+    if (file->pgbouncer) {
+        // The setting may concern the authentication or TLS.
+        auto secrets = digest_secret_files(*file, *settings, invocation_);
+        const auto login = load_login_rules(*settings, login_files_of(invocation_, *file), login_);
+        refused = co_await install(settings, login.rules);
+        if (!refused) {
+            certificates_ = secret_watch{std::move(secrets.certificates)};
+            passwords_ = secret_watch{std::move(secrets.passwords)};
+        }
+    } else {
+        refused = co_await install_(settings, login_, std::nullopt);
+    }
+    if (refused) co_return refused;
+    applied_ = std::move(*file);
+    log_reload(message_level::log,
+               fmt::format("parameter \"{}\" changed until the next reload", name));
+    co_return std::nullopt;
+}
+
 /// Loads the certificates, and puts them into effect together with the configuration.
 awaitable<ha::outcome> reloader::install(settings_ptr settings, login_rules_ptr login)
 {
@@ -232,7 +264,8 @@ void reloader::log_changes(const candidate& fresh) const
     for (const auto& name : fresh.merged.kept) log_reload(message_level::log, restart_reason(name));
     for (const auto& name : fresh.merged.changed)
         log_reload(message_level::log, fmt::format("parameter \"{}\" changed", name));
-    if (const auto files = login_files_in_use(invocation_, *settings_); login_ && !files.empty()) {
+    if (const auto files = login_files_in_use(invocation_, fresh.file, *settings_);
+        login_ && !files.empty()) {
         log_reload(message_level::log,
                    fmt::format("authentication uses {}", fmt::join(files, ", ")));
     }

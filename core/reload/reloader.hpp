@@ -41,6 +41,8 @@ public:
 
     /// Reads the files again, and applies all of them or none.
     runtime::awaitable<reload_result> run();
+    /// Changes one of PgBouncer's settings until the next reload.
+    runtime::awaitable<ha::outcome> override_setting(std::string name, std::string value);
     const reload_result& last() const { return last_; }
     /// Returns pgpool.conf as a reload would read it now.
     config::load_outcome preview() const;
@@ -90,8 +92,8 @@ private:
     runtime::timer ended_;  // never expires: cancelled at the end of each reload
 };
 
-/// Adds what does not come from pgpool.conf: the passwords in pool_passwd, and the option -d.
-config::settings completed_settings(config::settings values, const command_line& call,
+/// Returns the values of `file`, with the passwords in pool_passwd and the option -d.
+config::settings completed_settings(const config::config_file& file, const command_line& call,
                                     const config::settings* running = nullptr);
 
 }  // namespace pgtorii::core

@@ -3,6 +3,7 @@
 #include "core/reload/reloader.hpp"
 
 #include "config/load/reload_checks.hpp"
+#include "config/pgbouncer/main_file.hpp"
 #include "config/text/text.hpp"
 #include "core/base/scope_exit.hpp"
 #include "core/reload/login_files.hpp"
@@ -128,15 +129,13 @@ awaitable<std::string> reloader::reload_certificates(const file_digests& /*expec
 
 awaitable<std::string> reloader::reload_passwords(const file_digests& expected)
 {
-    auto file = config::reread_secret_files(applied_);
+    auto file = config::reread_main_file_secrets(applied_);
     if (file.texts != applied_.texts) config::check_reload(file, applied_, *settings_);
     if (file.loaded.has_errors()) co_return describe_first_error(file.loaded.diagnostics);
     const auto settings = std::make_shared<const config::settings>(
-        config::reload(*settings_,
-                       completed_settings(file.loaded.values, invocation_, settings_.get()))
-            .values);
+        config::reload(*settings_, completed_settings(file, invocation_, settings_.get())).values);
     login_rules_outcome login;
-    if (login_) login = reload_pool_passwd(*settings, login_files_of(invocation_), login_);
+    if (login_) login = reload_pool_passwd(*settings, login_files_of(invocation_, file), login_);
     if (digest_again(expected) != expected) co_return "the files changed while they were read";
     if (login_ && !login.rules) co_return describe_first_error(login.diagnostics);
     if (login.has_lost_key || (needs_key(*settings, {}) && !needs_key(*settings_, {})))

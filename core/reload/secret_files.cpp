@@ -68,9 +68,12 @@ secret_digests digest_secret_files(const config::config_file& file, const config
                                : runtime::tls_files_of(values);
     for (const auto& path : tls_files) add(found.certificates, path);
     if (!values.pool_passwd.empty()) add(found.passwords, pool_passwd_path_of(values, invocation));
-    if (!invocation.key_file.empty()) add(found.passwords, invocation.key_file);
-    for (const auto& path : file.secret_files)
-        found.passwords[path] = digest_of_text(file.texts.at(path));
+    if (!invocation.key_file.empty() && !file.pgbouncer) add(found.passwords, invocation.key_file);
+    for (const auto& path : file.secret_files) {
+        const auto text = file.texts.find(path);  // an auth_file may be missing
+        found.passwords[path] =
+            text == file.texts.end() ? digest_of_path(path) : digest_of_text(text->second);
+    }
     return found;
 }
 

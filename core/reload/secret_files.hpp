@@ -12,7 +12,7 @@ namespace pgtorii::core {
 /// The files that secret_check_period follows. An error in one group does not hold up the other.
 struct secret_digests {
     file_digests certificates;  ///< Includes keys and revocation lists.
-    file_digests passwords;     ///< pool_passwd, its key, and the files of include_secrets.
+    file_digests passwords;     ///< pool_passwd, its key, include_secrets, or auth_file.
 };
 
 /// Returns the digests of the files that `values` use, or none if secret_check_period is 0. Call it

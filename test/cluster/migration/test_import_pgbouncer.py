@@ -1,14 +1,19 @@
-"""`pgtorii import-pgbouncer`: a PgBouncer that works is replaced, for the same users with the same passwords."""
+"""`pgtorii import-pgbouncer` and `pgtorii -f pgbouncer.ini`: a PgBouncer that works is replaced, for the same users
+with the same passwords."""
 
 import contextlib
 import os
+import pwd
+import shutil
+import signal
 import subprocess
 from pathlib import Path
 
 import psycopg2
 
 import harness
-from gate import Gate
+from certificates import Authority
+from gate import SANITIZER_OPTIONS, Gate
 from run import Skip
 
 STANDBYS = 1
@@ -29,9 +34,13 @@ def prepare(cluster):
         server.run("SELECT pg_reload_conf()")
 
 
-def run_import(*arguments) -> subprocess.CompletedProcess:
-    return subprocess.run([str(Gate.program), "import-pgbouncer", *(str(each) for each in arguments)],
+def run_program(*arguments) -> subprocess.CompletedProcess:
+    return subprocess.run([str(Gate.program), *(str(each) for each in arguments)],
                           stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=harness.WAIT_LIMIT)
+
+
+def run_import(*arguments) -> subprocess.CompletedProcess:
+    return run_program("import-pgbouncer", *arguments)
 
 
 def userlist(cluster) -> str:
@@ -67,6 +76,25 @@ def proxy_from_ini(cluster, ini: Path, log_name: str = "gate.log", expected: str
         gate.start(waits=False)
         yield gate
         assert "WARNING" not in gate.log.since(mark) and "ERROR" not in gate.log.since(mark), gate.log.since(mark)
+
+
+@contextlib.contextmanager
+def running_from(ini: Path, log_name: str = "output"):
+    """Runs pgtorii from `ini`, to which it adds the setting `user` if the test runs as root. Yields the process."""
+    if os.geteuid() == 0:
+        ini.write_text(f"{ini.read_text()}user = {harness.OWNER}\n")
+    process = harness.start_process([Gate.program, "-n", "-f", ini], ini.parent / "output", as_owner=False,
+                                    environment=SANITIZER_OPTIONS)
+    process.log = harness.LogFile(ini.parent / log_name)
+    try:
+        process.log.wait_for("successfully started", alive=process)
+        yield process
+        stopped = run_program("-f", ini, "-m", "fast", "stop")
+        assert stopped.returncode == 0 and harness.wait_for_end(process) == 0, stopped
+    except BaseException:
+        print(process.log.since())
+        harness.kill_tree(process)
+        raise
 
 
 def assert_serves_all_users(cluster, gate) -> None:
@@ -135,7 +163,7 @@ def test_debians_default_file_is_imported(cluster):
         assert session(gate.port, "alice", host=str(directory)).one("SELECT 1") == 1
 
 
-def test_a_primary_and_its_standby_become_one_cluster(cluster):
+def test_the_names_of_a_primary_and_its_standby_keep_their_servers(cluster):
     directory = harness.make_directory()
     (directory / "userlist.txt").write_text(userlist(cluster))
     ini = directory / "pgbouncer.ini"
@@ -144,14 +172,13 @@ def test_a_primary_and_its_standby_become_one_cluster(cluster):
                    f"dbname=shop\n[pgbouncer]\nlisten_addr = 127.0.0.1\nunix_socket_dir = {directory}\n"
                    f"auth_file = userlist.txt\n")
     result = run_import(ini)
-    assert result.returncode == 0 and 'writes to "shop_ro" go to the primary' in result.stderr, result
+    assert result.returncode == 0 and "pgtorii can balance the reads" in result.stdout, result
     assert f"pgtorii import-pgbouncer -a pool_hba.conf -p pool_passwd {ini} > pgpool.conf" in result.stderr, result
-    cluster.run("GRANT pg_monitor TO bob")  # with a standby, pgtorii warns if this role is missing
-    with proxy_from_ini(cluster, ini, expected="the same cluster") as gate:
-        gate.log.wait_for("standby node is 1")
+    with proxy_from_ini(cluster, ini) as gate:
         assert_serves_all_users(cluster, gate)
-        assert session(gate.port, "alice", dbname="shop_ro").one("SELECT current_database()") == "shop"
-    cluster.run("REVOKE pg_monitor FROM bob")
+        for name, port in zip(("shop", "shop_ro"), ports, strict=True):
+            with session(gate.port, "alice", dbname=name) as client:
+                assert {client.one("SELECT inet_server_port()") for _ in range(10)} == {port}
 
 
 def server_identity(port: int, user: str, password: str, database: str) -> str | None:
@@ -188,9 +215,11 @@ def test_an_import_accepts_exactly_the_logins_that_pgbouncer_accepts(cluster):
         theirs = {each: server_identity(port, *each) for each in logins}
         harness.kill_tree(bouncer)
         with proxy_from_ini(cluster, ini,
-                            expected="is not imported" * (auth_type == "any" or "*" in databases)) as gate:
+                            expected="is not imported" * (auth_type == "any")) as gate:
             assert {each: server_identity(gate.port, *each) for each in logins} == theirs, \
                 (databases, auth_type, theirs)
+        with running_from(ini):
+            assert {each: server_identity(port, *each) for each in logins} == theirs, (databases, auth_type, theirs)
         assert any(theirs.values()) and not all(theirs.values()), theirs
 
 
@@ -228,7 +257,7 @@ def test_a_function_for_auth_query_serves_all_databases(cluster):
                             " AS 'SELECT $1, rolpassword FROM pg_authid WHERE rolname = $1'", dbname=name)
     ini = ini_with_bob(cluster, databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = bob\n"
                                            "auth_query = SELECT u, p FROM public.lookup($1)\n")
-    with proxy_from_ini(cluster, ini, expected='in database "shop" only') as gate:
+    with proxy_from_ini(cluster, ini) as gate:
         for name in databases:
             with session(gate.port, "alice", dbname=name) as client:
                 assert client.one("SELECT current_database()") == name
@@ -238,3 +267,102 @@ def test_the_only_user_in_auth_file_can_log_in_as_a_client(cluster):
     with proxy_from_ini(cluster, ini_with_bob(cluster, ("shop",), "auth_type = scram-sha-256\n")) as gate:
         assert "0 errors, 0 warnings" in gate.report, gate.report
         session(gate.port, "bob").close()
+
+
+def write_ini(directory: Path, port: int, databases: str, settings: str = "") -> Path:
+    ini = directory / "pgbouncer.ini"
+    ini.write_text(f"[databases]\n{databases}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n"
+                   f"unix_socket_dir = {directory}\nauth_file = userlist.txt\n{settings}")
+    return ini
+
+
+def test_uncommon_logins_survive_the_import(cluster):
+    """auth_dbname names an entry, an entry has a SCRAM verifier, and a client streams WAL."""
+    directory, address = harness.make_directory(), f"host=127.0.0.1 port={cluster.primary.port}"
+    verifier = cluster.primary.one("SELECT rolpassword FROM pg_authid WHERE rolname = 'alice'")
+    (directory / "userlist.txt").write_text(f'"alice" "{verifier}"\n"postgres" "listed"\n')
+    ini = write_ini(directory, 6432, f"shop = {address} connect_query='SET work_mem = 5120'\n"
+                                     f"authdb = {address} dbname=postgres\n"
+                                     f"forced = {address} dbname=shop user=alice password={verifier}",
+                    "auth_type = scram-sha-256\nauth_user = postgres\nauth_dbname = authdb\n")
+    with proxy_from_ini(cluster, ini) as gate:
+        with session(gate.port, "bob") as client:
+            assert client.one("SHOW work_mem") == "5MB"
+        assert server_identity(gate.port, "alice", PASSWORDS["alice"], "forced") == "alice@shop"
+        streamed = subprocess.run([cluster.programs / "psql", "-XAtc", "IDENTIFY_SYSTEM",
+                                   f"host=127.0.0.1 port={gate.port} user=postgres password=listed dbname=shop "
+                                   "replication=true"], capture_output=True, text=True, timeout=harness.WAIT_LIMIT)
+        assert streamed.returncode == 0, streamed
+        status = run_program("status", "-f", gate.conf)
+        assert status.returncode == 0, status
+
+
+def test_pgtorii_runs_and_reloads_from_a_pgbouncer_ini(cluster):
+    directory, port = harness.make_directory(), harness.hold_port()
+    primary, standby = (f"shop = host=127.0.0.1 port={server.port}" for server in cluster.servers)
+    users = directory / "userlist.txt"
+    users.write_text(f'"bob" "{PASSWORDS["bob"]}"\n')
+    settings = "auth_type = plain\npool_mode = transaction\nadmin_users = bob\n"
+    ini = write_ini(directory, port, primary, settings)
+    assert "0 errors, 0 warnings" in run_program("--check-config", "-f", ini).stdout
+    with running_from(ini) as process, session(port, "bob") as client:
+        if os.geteuid() == 0:
+            assert f"Uid:\t{pwd.getpwnam(harness.OWNER).pw_uid}\t" in Path(f"/proc/{process.pid}/status").read_text()
+        assert run_program("status", "-f", ini).returncode == 0
+        assert not client.one("SELECT pg_is_in_recovery()")
+
+        assert server_identity(port, "alice", PASSWORDS["alice"], "shop") is None
+        write_ini(directory, port, standby, settings)
+        users.write_text(userlist(cluster))
+        process.log.wait_for("reloaded changed files")
+        with session(port, "alice") as added:
+            assert not added.one("SELECT pg_is_in_recovery()")  # only auth_file has been read
+
+        with session(port, "bob", dbname="pgbouncer") as console:
+            console.run("RELOAD")
+        assert client.one("SELECT pg_is_in_recovery()")
+        assert "WARNING" not in process.log.since(), process.log.since()
+
+        write_ini(directory, port, f"{primary} pool_mode=transaction.", settings)
+        for command in (["reload"], ["--check-config"]):
+            result = run_program("-f", ini, *command)
+            assert result.returncode != 0 and "pgbouncer.ini:2: error: " in result.stdout + result.stderr, result
+        assert client.one("SELECT pg_is_in_recovery()")
+
+        write_ini(directory, port, primary, settings)
+        mark = process.log.mark()
+        process.send_signal(signal.SIGHUP)
+        process.log.wait_for("reload result: applied", mark)
+        assert not client.one("SELECT pg_is_in_recovery()")
+    assert {each.name for each in directory.iterdir()} == {"pgbouncer.ini", "userlist.txt", "output"}
+
+
+def test_a_pgbouncer_ini_has_its_pid_file_log_and_certificate_logins(cluster):
+    directory, port, authority = harness.make_directory(), harness.hold_port(), Authority()
+    own, shown = authority.issue("localhost", "IP:127.0.0.1"), authority.issue("robert")
+    for name, path in (("crt", own.certificate), ("key", own.key), ("ca", authority.root)):
+        shutil.copy(path, directory / name)
+        os.chown(directory / name, directory.stat().st_uid, directory.stat().st_gid)
+    (directory / "userlist.txt").write_text(userlist(cluster))
+    (directory / "hba").write_text("hostssl shop all all cert map=people\n")
+    (directory / "ident").write_text("people robert bob\n")
+    shop, files = f"shop = host=127.0.0.1 port={cluster.primary.port}", "pidfile = b.pid\nlogfile = b%.log\n"
+    tls = ("client_tls_sslmode = verify-full\nclient_tls_cert_file = crt\nclient_tls_key_file = key\n"
+           "client_tls_ca_file = ca\n")
+
+    def is_accepted(user: str) -> bool:
+        try:
+            session(port, user, password="", sslmode="require", sslcert=shown.certificate, sslkey=shown.key).close()
+        except psycopg2.OperationalError:
+            return False
+        return True
+
+    ini = write_ini(directory, port, shop, files)
+    with running_from(ini, "b%.log") as process:
+        assert int((directory / "b.pid").read_text()) == process.pid
+        for rules, accepted in (("cert", []), ("hba\nauth_hba_file = hba\nauth_ident_file = ident", ["bob"])):
+            write_ini(directory, port, shop, f"{files}{tls}auth_type = {rules}\n")
+            result = run_program("reload", "-f", ini)
+            assert result.returncode == 0 and not result.stderr, result
+            assert [each for each in PASSWORDS if is_accepted(each)] == accepted
+    assert not (directory / "b.pid").exists()
