@@ -6,6 +6,7 @@
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
 #include "admin/show/node_names.hpp"
+#include "config/parameters/database_names.hpp"
 #include "core/options/command_line.hpp"
 
 #include <boost/json/array.hpp>
@@ -21,11 +22,10 @@ using runtime::awaitable;
 
 constexpr std::string_view plain_text = "text/plain; charset=utf-8";
 
-/// Returns why this instance is not ready for new clients, or an empty string if it is.
-std::string_view why_not_ready(const web_service& service)
+/// Returns why the managed cluster cannot serve, or an empty string if it can or there is none.
+std::string_view why_cluster_not_ready(const web_service& service)
 {
-    if (service.proxy.availability() == ha::availability::draining) return "draining";
-    if (service.proxy.availability() == ha::availability::stopping) return "stopping";
+    if (config::has_only_definitions(*service.proxy.settings())) return "";
     const auto& view = *service.proxy.cluster()->view();
     if (view.main_node() < 0) return "no server is up";
     if (view.is_valid(view.primary) &&
@@ -34,6 +34,15 @@ std::string_view why_not_ready(const web_service& service)
     const bool has_primaries =
         service.proxy.settings()->backend_clustering_mode != config::clustering_mode::raw;
     if (has_primaries && view.primary < 0 && view.leaving < 0) return "no primary is known";
+    return "";
+}
+
+/// Returns why this instance is not ready for new clients, or an empty string if it is.
+std::string_view why_not_ready(const web_service& service)
+{
+    if (service.proxy.availability() == ha::availability::draining) return "draining";
+    if (service.proxy.availability() == ha::availability::stopping) return "stopping";
+    if (const auto why = why_cluster_not_ready(service); !why.empty()) return why;
     return service.problem_monitor.are_logins_blocked() ? "clients cannot log in" : "";
 }
 
