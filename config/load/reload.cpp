@@ -1,5 +1,6 @@
 #include "config/load/reload.hpp"
 
+#include "config/load/restart_rule.hpp"
 #include "config/parameters/parameter.hpp"
 #include "core/base/always_assert.hpp"
 
@@ -42,9 +43,7 @@ reload_outcome reload(const settings& running, settings fresh, const std::vector
         for (std::size_t i = 0; i < count; ++i) {
             const auto before = row.get(running, i);
             if (row.get(outcome.values, i) == before) continue;
-            // Pgpool-II needs a restart to turn TLS on or off, but PgBouncer does not.
-            const bool is_kept = row.context == context::restart &&
-                                 !(running.is_from_pgbouncer_ini && row.name == "ssl");
+            const bool is_kept = needs_restart(running, row);
             (is_kept ? outcome.kept : outcome.changed).push_back(indexed_name(row, i));
             if (!is_kept) continue;
             const auto failure = row.set(outcome.values, i, row, before);

@@ -109,6 +109,8 @@ void convert_process(pgbouncer_conversion& conversion, std::span<const pgbouncer
     convert_pid_file(conversion);
     convert_log(conversion);
     convert_peers(conversion, peers);
+    conversion.add("backend_clustering_mode", "raw",
+                   "use streaming_replication if you add backends");
     conversion.add("console_database", "pgbouncer", "the admin console, as in PgBouncer");
     conversion.add("console_extended_columns", "on", {});
     conversion.add("console_socket_login", "on", {});

@@ -1,5 +1,6 @@
 #include "config/pgbouncer/pgbouncer_settings.hpp"
 
+#include "config/load/restart_rule.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/pgbouncer/pgbouncer_conversion.hpp"
 #include "config/text/text.hpp"
@@ -54,7 +55,7 @@ std::optional<problem> check_changeable(const settings& values, const std::strin
         return problem{fmt::format("unrecognized configuration parameter {}", in_quotes(name)),
                        "SET takes the settings of PgBouncer's section [pgbouncer]."};
     const auto* const own = find_plain(row->parameter);
-    if (own != nullptr ? own->context == context::restart
+    if (own != nullptr ? needs_restart(values, *own)
                        : std::ranges::contains(fixed_pgbouncer_settings, name))
         return problem{
             fmt::format("parameter \"{}\" cannot be changed without restarting the server", name),

@@ -252,6 +252,7 @@ TEST_CASE("No two rows write to the same member")
         case kind::text_list: break;
         }
         if (row.name == "backend_flag") return std::string("DISALLOW_TO_FAILOVER");
+        if (row.name.ends_with("_definition")) return std::string("name=a");
         if (row.name == "log_destination") return std::string("syslog");
         if (!row.pair_words.empty()) return fmt::format("a:{}", row.pair_words.back().text);
         const bool has_number =

@@ -81,13 +81,14 @@ TEST_CASE("SET changes one of PgBouncer's settings, and outlasts a change of pas
     const auto file = directory.read("f", is_ini ? plain_ini : "port = 7000\n");
     directory.write("f", "an edit that no reload has read");
     directory.write("users", "\"new\" \"b\"\n");
-    const auto changed = with_override(file, "server_idle_timeout", "2.5");
+    const auto changed = with_override(file, "query_wait_timeout", "2.5");
     REQUIRE(changed.has_value());
     const auto again = reread_main_file_secrets(*changed);
-    CHECK(again.loaded.values.connection_life_time.count() == 3);
+    CHECK(again.loaded.values.query_wait_timeout.count() == 3);
     if (is_ini) CHECK(again.pgbouncer->passwords.find("new") != nullptr);
 
     CHECK(with_override(file, "auth_type", "trust").has_value() == is_ini);
+    CHECK(with_override(file, "server_idle_timeout", "1").has_value() == is_ini);
     CHECK(with_override(file, "verbose", "1").has_value() == is_ini);
     for (const auto* const name : {"nosuch", "load_balance_mode", "listen_port", "pidfile", "user"})
         CHECK(with_override(file, name, "7000").has_error());
@@ -100,9 +101,9 @@ TEST_CASE("SET changes one of PgBouncer's settings, and outlasts a change of pas
         REQUIRE(found != shown.end());
         return *found;
     };
-    CHECK(row("server_idle_timeout").value == "3");
-    CHECK(row("server_idle_timeout").default_text == "600");
-    CHECK(row("server_idle_timeout").is_changeable);
+    CHECK(row("query_wait_timeout").value == "3");
+    CHECK(row("query_wait_timeout").default_text == "120");
+    CHECK(row("query_wait_timeout").is_changeable);
     CHECK(row("reserve_pool_timeout").value == "5");
     CHECK_FALSE(row("listen_port").is_changeable);
 }
