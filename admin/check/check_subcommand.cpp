@@ -2,6 +2,7 @@
 
 #include "admin/check/check_cluster.hpp"
 #include "admin/check/check_commands.hpp"
+#include "admin/check/check_definitions.hpp"
 #include "admin/check/check_discovery.hpp"
 #include "admin/check/check_failover.hpp"
 #include "admin/check/check_logins.hpp"
@@ -113,6 +114,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         add(check::as_findings(
             conf, problems::find_expiring_certificates(problems::certificates_of(read.tls),
                                                        std::chrono::system_clock::now())));
+        add(check::check_definitions(conf, *read.login));
         add(check::check_cache(conf, facts));
         add(check::check_pooling(conf, facts));
         add(check::check_unknown_passwords(conf, facts, *read.login));

@@ -3,11 +3,11 @@
 #include "admin/metrics/metrics_page.hpp"
 #include "admin/metrics/pool_metrics.hpp"
 #include "admin/show/node_names.hpp"
+#include "admin/show/resident_memory.hpp"
 #include "core/options/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 
 #include <chrono>
-#include <fstream>
 #include <set>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -81,12 +81,10 @@ void add_process(metrics_page& page)
     ::getrusage(RUSAGE_SELF, &used);
     page.begin("process_cpu_seconds_total", "counter", "CPU time of all threads.");
     page.add({}, seconds_of(used.ru_utime) + seconds_of(used.ru_stime));
-    std::uint64_t total_pages = 0;
-    std::uint64_t resident = 0;
-    if (std::ifstream file{"/proc/self/statm"}; file >> total_pages >> resident) {
+    if (const auto resident = resident_page_count()) {
         const auto page_bytes = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
         page.begin("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.");
-        page.add({}, resident * page_bytes);
+        page.add({}, *resident * page_bytes);
     }
 }
 
@@ -112,14 +110,14 @@ void add_clients(metrics_page& page, const core::operations& proxy)
     page.begin("pgtorii_proxy_headers_total", "counter", "PROXY protocol headers, by result.");
     for (std::uint8_t i = 0; const std::string_view name : core::proxy_result_names)
         page.add({{"result", name}}, stats.count_of(core::proxy_header_result{i++}));
-    const auto connections = proxy.cluster()->count_links();
+    const auto waits = proxy.databases()->count_waits();
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
-    page.add({}, std::uint64_t{connections.waiting_sessions});
+    page.add({}, std::uint64_t{waits.waiting_sessions});
     page.begin("pgtorii_failed_checkouts_total", "counter",
                "Statements and logins that got no server connection from a full pool.");
-    page.add({}, connections.failed_checkouts);
+    page.add({}, waits.failed_checkouts);
     page.begin("pgtorii_paused", "gauge", "Whether new transactions are held by PAUSE or KILL.");
-    page.add({}, std::uint64_t{proxy.cluster()->paused() != nullptr});
+    page.add({}, std::uint64_t{!proxy.databases()->paused_names().empty()});
     page.begin("pgtorii_client_wait_seconds", "histogram",
                "Time spent waiting for a server connection, for checkouts that had to wait.");
     page.add({}, stats.slot_waits());
@@ -376,7 +374,8 @@ std::string metrics_of(const core::operations& proxy, const std::vector<problems
     add_problems(page, notices);
     add_clients(page, proxy);
     add_databases(page, proxy);
-    const auto loads = proxy.cluster()->pool_loads();
+    auto loads = proxy.cluster()->pool_loads();
+    loads.append_range(proxy.databases()->defined_pool_loads());
     add_longest_wait(page, loads);
     if (includes_pools) add_pools(page, proxy.cluster()->figures().pools(), loads);
     add_server_states(page, proxy, nodes);

@@ -10,10 +10,11 @@ namespace pgtorii::admin {
 
 namespace {
 
-load_sample take_load_sample(const core::cluster_operations& cluster)
+load_sample take_load_sample(const core::operations& proxy)
 {
+    const auto& cluster = *proxy.cluster();
     load_sample sample{.time = clock::now(),
-                       .waiting_clients = cluster.count_links().waiting_sessions};
+                       .waiting_clients = proxy.databases()->count_waits().waiting_sessions};
     for (const auto& each : cluster.figures().databases()) {
         sample.queries += each.queries;
         sample.wait_time += each.wait_time;
@@ -44,7 +45,7 @@ runtime::awaitable<> collect_samples(web_service& service)
 {
     runtime::timer pause{service.proxy.admin_tasks().home()};
     for (;;) {
-        service.samples.add(take_load_sample(*service.proxy.cluster()));
+        service.samples.add(take_load_sample(service.proxy));
         pause.expires_after(sample_ring::period);
         const auto [failure] = co_await pause.async_wait(runtime::tuple_token);
         if (failure) co_return;

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <map>
 #include <utility>
+#include <variant>
 
 namespace pgtorii::admin {
 
@@ -17,12 +18,26 @@ namespace {
 namespace json = boost::json;
 using runtime::awaitable;
 
+/// A node ID, or else the host of a defined name.
+using link_place = std::variant<int, std::string>;
+
+link_place place_of_link(const core::link_facts& link, bool is_defined)
+{
+    return is_defined ? link_place{link.host} : link_place{link.node};
+}
+
+json::object json_of_place(const link_place& place)
+{
+    if (const auto* const node = std::get_if<int>(&place)) return json::object{{"server", *node}};
+    return json::object{{"server", nullptr}, {"host", json_text(std::get<std::string>(place))}};
+}
+
 /// The client and server connection counts of one database and user.
 struct pool_sum {
     std::map<core::session_activity, std::size_t> clients;
     std::size_t waiting_count = 0;
-    // The numbers of server connections in use and idle, by node.
-    std::map<int, std::pair<std::size_t, std::size_t>> links;
+    // The numbers of server connections in use and idle.
+    std::map<link_place, std::pair<std::size_t, std::size_t>> links;
 };
 
 // Returns the name of the resource that a session waits for, or null.
@@ -40,11 +55,14 @@ json::value json_of_wait(core::session_wait wait)
 json::object session_of(const core::session_facts& each)
 {
     json::array servers;
-    for (const auto& link : each.links)
-        servers.push_back(json::object{{"server", link.node}, {"backend_pid", link.backend_pid}});
+    for (const auto& link : each.links) {
+        auto server = json_of_place(place_of_link(link, each.is_defined));
+        server["backend_pid"] = link.backend_pid;
+        servers.push_back(std::move(server));
+    }
     return {{"pid", each.pid},
             {"user", json_text(each.user)},
-            {"database", json_text(each.database)},
+            {"database", json_text(each.pool_name())},
             {"application_name", json_text(each.application_name)},
             {"client", json_text(each.client_host)},
             {"client_port", each.client_port},
@@ -75,9 +93,11 @@ json::object pool_of(const std::pair<std::string, std::string>& key, const pool_
         return found == sum.clients.end() ? std::size_t{0} : found->second;
     };
     json::array links;
-    for (const auto& [node, counts] : sum.links) {
-        links.push_back(
-            json::object{{"server", node}, {"in_use", counts.first}, {"idle", counts.second}});
+    for (const auto& [place, counts] : sum.links) {
+        auto server = json_of_place(place);
+        server["in_use"] = counts.first;
+        server["idle"] = counts.second;
+        links.push_back(std::move(server));
     }
     using enum core::session_activity;
     return {{"database", json_text(key.first)},
@@ -91,14 +111,13 @@ json::object pool_of(const std::pair<std::string, std::string>& key, const pool_
 
 awaitable<web_response> signal_session(web_call& call, core::session_signal what)
 {
-    auto& cluster = *call.service.proxy.cluster();
     const auto pid = static_cast<std::uint32_t>(call.id);
-    const auto snapshot = co_await cluster.list_sessions();
+    const auto snapshot = co_await call.service.proxy.databases()->list_sessions();
     if (!snapshot) co_return session_list_error();
     // Sessions that are logging in have no pid yet.
     if (pid == 0 || std::ranges::count(snapshot->sessions, pid, &core::session_facts::pid) == 0)
         co_return web_error(404, fmt::format("session {} does not exist", pid));
-    cluster.signal_session(pid, what);
+    call.service.proxy.cluster()->signal_session(pid, what);
     co_return response_of(std::nullopt);
 }
 
@@ -106,23 +125,23 @@ awaitable<web_response> signal_session(web_call& call, core::session_signal what
 
 awaitable<web_response> get_pools(web_call& call)
 {
-    const auto snapshot = co_await call.service.proxy.cluster()->list_sessions();
+    const auto snapshot = co_await call.service.proxy.databases()->list_sessions();
     if (!snapshot) co_return session_list_error();
     std::map<std::pair<std::string, std::string>, pool_sum> sums;
     for (const auto& each : snapshot->sessions) {
         const bool is_waiting = each.wait == core::session_wait::pool;
         if (each.activity == core::session_activity::logging_in && !is_waiting) continue;
-        auto& sum = sums[{each.database, each.user}];
+        auto& sum = sums[{each.pool_name(), each.user}];
         if (is_waiting) ++sum.waiting_count;
         ++sum.clients[each.activity];
-        for (const auto& link : each.links) ++sum.links[link.node].first;
+        for (const auto& link : each.links) ++sum.links[place_of_link(link, each.is_defined)].first;
     }
     for (const auto& each : snapshot->parked)
-        ++sums[{each.database, each.user}].links[each.link.node].second;
+        ++sums[{each.database, each.user}].links[place_of_link(each.link, each.is_defined)].second;
     json::array pools;
     for (const auto& [key, sum] : sums) pools.push_back(pool_of(key, sum));
     co_return json_response(json::object{
-        {"waiting_clients", call.service.proxy.cluster()->count_links().waiting_sessions},
+        {"waiting_clients", call.service.proxy.databases()->count_waits().waiting_sessions},
         {"pools", std::move(pools)},
     });
 }
@@ -134,7 +153,7 @@ awaitable<web_response> get_sessions(web_call& call)
     const auto order = call.request.query.find("order");
     const bool has_order = order != call.request.query.end();
     if (has_order && order->second != "pool") co_return web_error(400, "order must be pool");
-    auto snapshot = co_await call.service.proxy.cluster()->list_sessions();
+    auto snapshot = co_await call.service.proxy.databases()->list_sessions();
     if (!snapshot) co_return session_list_error();
     if (has_order) std::ranges::sort(snapshot->sessions, core::precedes_in_pool);
     json::array sessions;

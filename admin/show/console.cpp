@@ -1,15 +1,16 @@
 #include "admin/show/console.hpp"
 
 #include "config/parameters/database_names.hpp"
-#include "config/text/text.hpp"
 #include "core/base/ascii.hpp"
 #include "core/runtime/log/log.hpp"
 #include "protocol/byte_reader.hpp"
 
+#include <boost/asio/post.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <vector>
+#include <charconv>
+#include <utility>
 
 namespace pgtorii::admin {
 
@@ -19,39 +20,55 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 constexpr std::string_view help = R"(
-	SHOW HELP|CONFIG|DATABASES|POOLS|CLIENTS|SERVERS|USERS|VERSION|LISTS
-	SHOW STATS|STATS_TOTALS|STATS_AVERAGES
+	SHOW HELP|CONFIG|DATABASES|POOLS|CLIENTS|SERVERS|USERS|VERSION
+	SHOW PEERS|PEER_POOLS|SOCKETS|ACTIVE_SOCKETS|LISTS|MEM|STATE
+	SHOW DNS_HOSTS|DNS_ZONES
+	SHOW STATS|STATS_TOTALS|STATS_AVERAGES|TOTALS
 	RELOAD
 	PAUSE [<db>]
 	RESUME [<db>]
+	DISABLE <db>
+	ENABLE <db>
 	RECONNECT [<db>]
-	KILL <db>
+	WAIT_CLOSE [<db>]
+	KILL [<db>]
+	KILL_CLIENT <client_id>
+	SHUTDOWN [WAIT_FOR_SERVERS|WAIT_FOR_CLIENTS]
 )";
 
-/// The words of a command, without the semicolon at its end.
-std::vector<std::string> words_of(std::string_view text)
-{
-    std::string flat{text};
-    std::ranges::replace_if(flat, [](char c) { return c == '\t' || c == '\n' || c == '\r'; }, ' ');
-    while (flat.ends_with(' ') || flat.ends_with(';')) flat.pop_back();
-    std::vector<std::string> words;
-    for (const auto word : config::split_list(flat, ' ')) words.emplace_back(word);
-    return words;
-}
+constexpr const char* census_failure = "could not collect the session list";
 
-void refuse(protocol::message_buffer& out, std::string message)
+std::string invalid_command(std::string_view text)
 {
-    out.error_response({.sqlstate = "08P01", .message = std::move(message)});
-}
-
-/// Removes double quotes. As in PgBouncer, a name is never case-folded.
-std::string name_of(std::string_view word)
-{
-    if (word.size() < 2 || !word.starts_with('"') || !word.ends_with('"')) return std::string{word};
-    return std::string{word.substr(1, word.size() - 2)};
+    return fmt::format("invalid command '{}', use SHOW HELP;", text);
 }
 
 }  // namespace
+
+/// A command for administrators.
+struct console::action {
+    std::string_view keyword;
+    outcome (console::*run)(call);
+    bool names_database = false;
+};
+
+const console::action* console::find_action(std::string_view keyword)
+{
+    static constexpr action actions[] = {
+        {"reload", &console::reload},
+        {"pause", &console::pause, true},
+        {"resume", &console::resume, true},
+        {"disable", &console::set_disabled, true},
+        {"enable", &console::set_disabled, true},
+        {"reconnect", &console::reconnect, true},
+        {"wait_close", &console::wait_close, true},
+        {"kill", &console::kill, true},
+        {"kill_client", &console::kill_client},
+        {"shutdown", &console::shut_down},
+    };
+    const auto* const found = std::ranges::find(actions, keyword, &action::keyword);
+    return found == std::end(actions) ? nullptr : found;
+}
 
 void console::start()
 {
@@ -74,119 +91,207 @@ awaitable<> console::sample()
 awaitable<std::string> console::answer(core::console_request query)
 {
     protocol::message_buffer out;
-    const auto words = words_of(query.text);
-    const auto keyword = words.empty() ? std::string{} : lower_case(words.front());
-    const auto argument = words.size() == 2 ? words[1] : std::string{};
-    constexpr std::string_view admin_commands[] = {"reload", "pause", "resume", "reconnect",
-                                                   "kill"};
-    if (keyword == "show" && words.size() == 2) {
-        co_await show(lower_case(argument), query.is_admin, out);
-    } else if (std::ranges::count(admin_commands, keyword) == 0 || words.size() > 2) {
-        refuse(out, fmt::format("invalid command '{}', use SHOW HELP;", query.text));
-    } else if (!query.is_admin) {
-        refuse(out, "admin access needed");
-    } else {
-        auto refusal = co_await execute(query, keyword, name_of(argument), out);
-        if (refusal.empty())
-            out.command_complete(upper_case(keyword));
-        else
-            refuse(out, std::move(refusal));
-    }
+    const auto command = parse_console_command(query.text);
+    std::string refusal;
+    if (!command)
+        refusal = invalid_command(query.text);
+    else if (command->keyword == "show" && !command->argument.empty())
+        refusal = co_await show({query, *command, out});
+    else
+        refusal = co_await execute({query, *command, out});
+    if (!refusal.empty()) out.error_response({.sqlstate = "08P01", .message = std::move(refusal)});
     co_return std::string{protocol::as_text(out.bytes())};
 }
 
-awaitable<> console::show(std::string_view what, bool is_admin, protocol::message_buffer& out)
+console::outcome console::show(call asked)
 {
+    const auto what = lower_case(asked.command.argument);
     if (what == "help") {
-        out.notice_response({.severity = "NOTICE",
-                             .sqlstate = "00000",
-                             .message = "Console usage",
-                             .detail = std::string{help}});
-        out.command_complete("SHOW");
-        co_return;
+        asked.out.notice_response({.severity = "NOTICE",
+                                   .sqlstate = "00000",
+                                   .message = "Console usage",
+                                   .detail = std::string{help}});
+        asked.out.command_complete("SHOW");
+        co_return "";
     }
-    const auto* const command = find_console_table(what);
-    if (!command) {
-        refuse(out, fmt::format("invalid command 'SHOW {}', use SHOW HELP;", what));
-        co_return;
-    }
-    std::optional<core::census> snapshot;
-    if (command->needs_session_list) {
-        snapshot = co_await proxy_.databases()->list_sessions();
-        if (!snapshot) {
-            refuse(out, "could not collect the session list");
-            co_return;
-        }
-    }
-    auto table = command->make(
-        {.proxy = proxy_,
-         .session_list = snapshot ? &*snapshot : nullptr,
-         .averages = period_.averages(proxy_.cluster()->figures().databases(), clock::now()),
-         .asker = is_admin ? config::privilege::administrator : config::privilege::user});
-    table.tag = "SHOW";
-    encode(table, out);
+    const auto* const table = find_console_table(what);
+    if (!table) co_return invalid_command("SHOW " + what);
+    std::optional<core::census> snapshot{std::in_place};
+    if (table->needs_session_list) snapshot = co_await proxy_.databases()->list_sessions();
+    if (!snapshot) co_return census_failure;
+    const console_source source{.proxy = proxy_,
+                                .period = period_,
+                                .census = *snapshot,
+                                .asker = asked.query.is_admin ? config::privilege::administrator
+                                                              : config::privilege::user};
+    encode(table->make(source), source.is_extended(), asked.out);
+    co_return "";
 }
 
-/// Executes an administrative command. Returns the error message, or an empty string on success.
-awaitable<std::string> console::execute(const core::console_request& query, std::string keyword,
-                                        std::string database, protocol::message_buffer& out)
+console::outcome console::execute(call asked)
 {
-    if (keyword == "kill" && database.empty()) co_return "a database is required";
-    if (!database.empty() && database == proxy_.settings()->console_database)
-        co_return fmt::format("cannot {} admin db: {}", keyword, database);
-    if (!database.empty() && !is_known_database(database))
-        co_return fmt::format("no such database: {}", database);
-    const auto context = fmt::format("console client {}", query.client);
-    const auto what = fmt::format("console user \"{}\" asks to {}{}{}", query.user, keyword,
-                                  database.empty() ? "" : " ", database);
+    const auto& command = asked.command;
+    const auto* const found = find_action(command.keyword);
+    if (!found) co_return invalid_command(asked.query.text);
+    if (!asked.query.is_admin) co_return "admin access needed";
+    auto refusal = found->names_database ? check_database(command) : "";
+    if (!refusal.empty()) co_return refusal;
+    const auto context = fmt::format("console client {}", asked.query.client);
+    const auto what =
+        fmt::format("console user \"{}\" asks to {}{}{}", asked.query.user, command.keyword,
+                    command.argument.empty() ? "" : " ", command.argument);
     runtime::log::write(config::message_level::log, {}, {.message = what, .context = context});
-    if (keyword == "resume") co_return resume(database);
-    if (keyword == "pause") co_return co_await pause(query, std::move(database));
-    if (keyword == "reload") {
-        const auto result = co_await proxy_.reload();
-        if (result.status == core::reload_status::rejected)
-            co_return fmt::format("{}: {}", core::reload_rejected_message, result.detail());
-        for (const auto& each : result.reasons)
-            out.notice_response({.severity = "WARNING", .sqlstate = "55P02", .message = each});
+    refusal = co_await (this->*found->run)(asked);
+    if (refusal.empty()) asked.out.command_complete(upper_case(command.keyword));
+    co_return refusal;
+}
+
+std::string console::check_database(const console_command& command) const
+{
+    const auto& settings = *proxy_.settings();
+    const auto& name = command.argument;
+    if (name.empty()) return {};
+    if (name == settings.console_database)
+        return fmt::format("cannot {} admin db: {}", command.keyword, name);
+    const auto known = known_database_names(proxy_);
+    // An alias for "*" makes every name one of a database that is known.
+    if (known.contains(name) || known.contains(config::server_database_of(settings, name)) ||
+        config::definition_of(settings, name))
+        return {};
+    return fmt::format("no such database: {}", name);
+}
+
+console::outcome console::wait_for_census(call asked,
+                                          std::function<bool(const core::census&)> is_over)
+{
+    constexpr std::chrono::milliseconds poll_period{100};
+    runtime::timer poll{proxy_.admin_tasks().home()};
+    while (asked.query.is_wanted()) {
+        const auto snapshot = co_await proxy_.databases()->list_sessions();
+        if (!snapshot) co_return census_failure;
+        if (is_over(*snapshot)) co_return "";
+        poll.expires_after(poll_period);
+        const auto [stopped] = co_await poll.async_wait(tuple_token);
+        if (stopped) break;
     }
-    if (keyword == "reconnect") proxy_.databases()->reconnect(database);
-    if (keyword == "kill") {
-        proxy_.databases()->pause(database);
-        proxy_.databases()->end_sessions(database);
-    }
-    co_return std::string{};
+    co_return fmt::format("{} was canceled before it completed", upper_case(asked.command.keyword));
+}
+
+console::outcome console::reload(call asked)
+{
+    if (!asked.command.argument.empty()) co_return invalid_command(asked.query.text);
+    const auto result = co_await proxy_.reload();
+    if (result.status == core::reload_status::rejected)
+        co_return fmt::format("{}: {}", core::reload_rejected_message, result.detail());
+    for (const auto& each : result.reasons)
+        asked.out.notice_response({.severity = "WARNING", .sqlstate = "55P02", .message = each});
+    co_return "";
 }
 
 /// As in PgBouncer, an incomplete PAUSE is undone if its client disconnects or cancels it.
-awaitable<std::string> console::pause(const core::console_request& query, std::string database)
+console::outcome console::pause(call asked)
 {
-    if (proxy_.databases()->is_paused(database)) co_return "already suspended/paused";
-    proxy_.databases()->pause(database);
-    if (co_await proxy_.databases()->wait_until_unused(database, query.is_wanted))
-        co_return std::string{};
-    proxy_.databases()->resume(database);
+    auto& databases = *proxy_.databases();
+    const auto& name = asked.command.argument;
+    if (databases.is_paused(name)) co_return "already suspended/paused";
+    databases.pause(name);
+    if (co_await databases.wait_until_unused(name, asked.query.is_wanted)) co_return "";
+    databases.resume(name);
     co_return "PAUSE was canceled before it completed";
 }
 
-/// Returns true if clients have used this database since startup. pgtorii has no other list of
-/// databases.
-bool console::is_known_database(const std::string& database) const
+console::outcome console::resume(call asked)
 {
-    const auto& settings = *proxy_.settings();
-    if (config::definition_of(settings, database)) return true;
-    return std::ranges::count(proxy_.cluster()->figures().databases(),
-                              config::server_database_of(settings, database),
-                              &core::database_counts::name) > 0;
+    const auto& name = asked.command.argument;
+    if (proxy_.databases()->is_paused(name)) {
+        proxy_.databases()->resume(name);
+        co_return "";
+    }
+    if (proxy_.availability() == ha::availability::stopping) co_return "pooler is shutting down";
+    co_return name.empty() ? "pooler is not paused/suspended"
+                           : fmt::format("database {} is not paused", name);
 }
 
-std::string console::resume(const std::string& database)
+console::outcome console::set_disabled(call asked)
 {
-    if (!proxy_.databases()->is_paused(database)) {
-        return database.empty() ? "pooler is not paused/suspended"
-                                : fmt::format("database {} is not paused", database);
-    }
-    proxy_.databases()->resume(database);
-    return {};
+    if (asked.command.argument.empty()) co_return "a database is required";
+    proxy_.databases()->set_disabled(asked.command.argument, asked.command.keyword == "disable");
+    // A worker answers a census after it has learned of the change.
+    co_return co_await wait_for_census(asked, [](const core::census&) { return true; });
+}
+
+console::outcome console::reconnect(call asked)
+{
+    proxy_.databases()->reconnect(asked.command.argument);
+    co_return "";
+}
+
+/// Waits until the server connections that RECONNECT or a reload has replaced are closed.
+console::outcome console::wait_close(call asked)
+{
+    const auto& name = asked.command.argument;
+    const bool is_defined = config::definition_of(*proxy_.settings(), name) != nullptr;
+    const auto pool_name = is_defined ? name : config::server_database_of(*proxy_.settings(), name);
+    const auto is_meant = [&](bool has_definition, const std::string& pool) {
+        return name.empty() || (has_definition == is_defined && pool == pool_name);
+    };
+    const auto are_closed = [&](const core::census& all) {
+        const auto holds_outdated = [&](const core::session_facts& each) {
+            return is_meant(each.is_defined, each.pool_name()) &&
+                   std::ranges::any_of(each.links, &core::link_facts::is_outdated);
+        };
+        const auto is_outdated = [&](const core::parked_link_facts& each) {
+            return is_meant(each.is_defined, each.database) && each.link.is_outdated;
+        };
+        return std::ranges::none_of(all.sessions, holds_outdated) &&
+               std::ranges::none_of(all.parked, is_outdated);
+    };
+    co_return co_await wait_for_census(asked, are_closed);
+}
+
+console::outcome console::kill(call asked)
+{
+    proxy_.databases()->pause(asked.command.argument);
+    proxy_.databases()->end_sessions(asked.command.argument);
+    proxy_.databases()->reconnect(asked.command.argument);
+    co_return "";
+}
+
+console::outcome console::kill_client(call asked)
+{
+    const auto& text = asked.command.argument;
+    const auto* const end = text.data() + text.size();
+    std::uint64_t id = 0;
+    if (const auto read = std::from_chars(text.data(), end, id);
+        read.ec != std::errc{} || read.ptr != end)
+        co_return "invalid client pointer supplied";
+    const auto is_absent = [id](const core::census& all) {
+        return id == 0 || std::ranges::none_of(all.sessions, [id](const core::session_facts& each) {
+                   return each.pid == id && each.activity != core::session_activity::leaving;
+               });
+    };
+    const auto snapshot = co_await proxy_.databases()->list_sessions();
+    if (!snapshot) co_return census_failure;
+    if (is_absent(*snapshot)) co_return "client not found";
+    proxy_.cluster()->signal_session(static_cast<std::uint32_t>(id),
+                                     core::session_signal::terminate);
+    co_return co_await wait_for_census(asked, is_absent);
+}
+
+console::outcome console::shut_down(call asked)
+{
+    const auto how = lower_case(asked.command.argument);
+    if (!how.empty() && how != "wait_for_servers" && how != "wait_for_clients")
+        co_return invalid_command(asked.query.text);
+    const auto& settings = *proxy_.settings();
+    if (!settings.is_from_pgbouncer_ini && !settings.console_extended_columns)
+        co_return "SHUTDOWN requires console_extended_columns";
+    auto mode = core::stop_mode::fast;
+    if (how == "wait_for_servers") mode = core::stop_mode::draining;
+    if (how == "wait_for_clients") mode = core::stop_mode::smart;
+    // The response must reach the session before the shutdown does.
+    boost::asio::post(proxy_.admin_tasks().home(), [this, mode] { proxy_.stop(mode); });
+    co_return "";
 }
 
 }  // namespace pgtorii::admin

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "admin/show/result_table.hpp"
+#include "admin/show/console_result.hpp"
 #include "config/parameters/parameter.hpp"
 #include "core/base/clock.hpp"
 #include "core/process/operations.hpp"
@@ -10,6 +10,7 @@
 #include <chrono>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -36,6 +37,7 @@ public:
     void take(counts now, clock::time_point when);
     std::map<std::string, database_averages> averages(const counts& now,
                                                       clock::time_point when) const;
+    database_averages average_of_all(const counts& now, clock::time_point when) const;
 
 private:
     struct sample {
@@ -49,18 +51,45 @@ private:
 /// The input data for the console's SHOW commands.
 struct console_source {
     const core::operations& proxy;
-    const core::census* session_list =
-        nullptr;  ///< Null unless the command needs the session list.
-    std::map<std::string, database_averages> averages{};
+    const stats_period& period;
+    const core::census& census;  ///< Empty unless the command needs the session list.
     config::privilege asker = config::privilege::user;
+
+    const config::settings& settings() const { return *proxy.settings(); }
+    bool is_extended() const { return settings().console_extended_columns; }
 };
 
 /// A SHOW command of the console.
 struct console_table {
     std::string_view name;  ///< In lower case.
-    result_table (*make)(const console_source&);
+    console_result (*make)(const console_source&);
     bool needs_session_list = false;
 };
 const console_table* find_console_table(std::string_view name);
+
+/// Returns the database names that the configuration lists, that clients have used, or that are
+/// paused or disabled.
+std::set<std::string> known_database_names(const core::operations& proxy);
+
+console_result show_peers(const console_source& source);
+console_result show_dns_hosts(const console_source& source);
+
+// In console_statistics.cpp.
+console_result show_stats(const console_source& source);
+console_result show_stats_totals(const console_source& source);
+console_result show_stats_averages(const console_source& source);
+console_result show_totals(const console_source& source);
+
+// In console_pools.cpp.
+console_result show_databases(const console_source& source);
+console_result show_pools(const console_source& source);
+console_result show_users(const console_source& source);
+console_result show_lists(const console_source& source);
+
+// In console_connections.cpp.
+console_result show_clients(const console_source& source);
+console_result show_servers(const console_source& source);
+console_result show_sockets(const console_source& source);
+console_result show_active_sockets(const console_source& source);
 
 }  // namespace pgtorii::admin

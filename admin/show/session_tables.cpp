@@ -155,9 +155,10 @@ pool_cells cells_of(const session_facts& session)
 }
 
 /// The places of one node that no session has, numbered: those of parked links, then free ones.
-void append_places(const core::census& everybody, int node, std::size_t used_count,
+void append_places(const admin_source& source, int node, std::size_t used_count,
                    result_table& table)
 {
+    const auto& everybody = *source.everybody;
     pool_cells cells;
     cells.pid = "0";
     for (const auto& each : everybody.parked) {
@@ -167,6 +168,7 @@ void append_places(const core::census& everybody, int node, std::size_t used_cou
         table.rows.push_back(pool_row(cells, node, &each.link));
         ++cells.pool_id;
     }
+    if (source.settings.definition) return;  // its pools have no total size
     cells.user.clear();
     cells.database.clear();
     while (used_count + cells.pool_id < everybody.link_count_max) {
@@ -188,6 +190,7 @@ result_table pool_processes_table(const admin_source& source)
         // Its client has gone: for whoever counts clients it is a free place.
         if (each.activity != session_activity::leaving) table.rows.push_back(process_row(each));
     }
+    if (source.settings.definition) return table;  // num_init_children does not apply
     const auto place_count = static_cast<std::size_t>(source.settings.num_init_children);
     while (table.rows.size() < place_count) table.rows.push_back(free_process_row());
     return table;
@@ -233,8 +236,7 @@ result_table pool_pools_table(const admin_source& source)
     }
     for (const auto& node : source.view->nodes) {
         if (node.port == 0) continue;
-        append_places(*source.everybody, node.id, used_counts[static_cast<std::size_t>(node.id)],
-                      table);
+        append_places(source, node.id, used_counts[static_cast<std::size_t>(node.id)], table);
     }
     return table;
 }

@@ -2,6 +2,7 @@
 
 #include "admin/show/pool_tables.hpp"
 #include "config/parameters/show.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -16,21 +17,28 @@ struct pool_command {
     std::string_view name;
     result_table (*table)(const admin_source&);
     core::census_scope scope = core::census_scope::none;
+    bool is_about_backends = false;
 };
+
+constexpr pool_command about_backends(std::string_view name,
+                                      result_table (*table)(const admin_source&))
+{
+    return {.name = name, .table = table, .is_about_backends = true};
+}
 
 constexpr pool_command pool_commands[] = {
     {"pool_status", &pool_status_table},
     {"pool_pools", &pool_pools_table, core::census_scope::sessions},
     {"pool_processes", &pool_processes_table, core::census_scope::sessions},
-    {"pool_nodes", &pool_nodes_table},
+    about_backends("pool_nodes", &pool_nodes_table),
     {"pool_version", &pool_version_table},
     {"pool_cache", &pool_cache_table},
-    {"pool_health_check_stats", &pool_health_check_stats_table},
-    {"pool_backend_stats", &pool_backend_stats_table},
+    about_backends("pool_health_check_stats", &pool_health_check_stats_table),
+    about_backends("pool_backend_stats", &pool_backend_stats_table),
     {"pool_pins", &pool_pins_table},
-    {"pool_recovery", &pool_recovery_table},
-    {"pool_failovers", &pool_failovers_table},
-    {"pool_watchdog", &pool_watchdog_table},
+    about_backends("pool_recovery", &pool_recovery_table),
+    about_backends("pool_failovers", &pool_failovers_table),
+    about_backends("pool_watchdog", &pool_watchdog_table),
     {"pool_queries", &pool_queries_table, core::census_scope::queries},
 };
 
@@ -120,6 +128,15 @@ show_answer show_pool(std::string_view name, const admin_source& source)
     if (found == std::end(pool_commands)) {
         return refusal(protocol::sqlstate::undefined_object,
                        fmt::format("unrecognized configuration parameter \"{}\"", name));
+    }
+    if (found->is_about_backends && source.settings.definition) {
+        return refusal(
+            protocol::sqlstate::feature_not_supported,
+            fmt::format("SHOW {} is not supported in a database that has its own servers",
+                        upper_case(name)),
+            "pgtorii does not monitor the servers of a database definition.",
+            "Use SHOW SERVERS in the admin console, or connect to a database of the "
+            "backends.");
     }
     return found->table(source);
 }

@@ -315,4 +315,24 @@ std::vector<pool_load> cluster_set::defined_pool_loads() const
     return loads;
 }
 
+wait_counts cluster_set::count_waits() const
+{
+    const auto managed = managed_.count_links();
+    wait_counts defined;
+    for (const auto& [name, each] : defined_) {
+        const auto counts = each->pools().links().count_links();
+        defined.waiting_sessions = counts.waiting_sessions;  // of the budget that all share
+        defined.failed_checkouts += counts.failed_checkouts;
+    }
+    return {.waiting_sessions = managed.waiting_sessions + defined.waiting_sessions,
+            .failed_checkouts = managed.failed_checkouts + defined.failed_checkouts};
+}
+
+std::vector<ha::resolved_host> cluster_set::defined_hosts() const
+{
+    std::vector<ha::resolved_host> hosts;
+    for (const auto& [name, each] : defined_) hosts.append_range(each->view()->at(0).hosts);
+    return hosts;
+}
+
 }  // namespace pgtorii::core

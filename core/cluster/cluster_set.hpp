@@ -40,14 +40,17 @@ public:
     void pause(const std::string& name) override { set_paused(name, true); }
     void resume(const std::string& name) override { set_paused(name, false); }
     bool is_paused(const std::string& name) const override;
+    const std::set<std::string>& paused_names() const override { return paused_; }
     runtime::awaitable<bool> wait_until_unused(std::string name,
                                                std::function<bool()> is_wanted) override;
     void reconnect(const std::string& name) override;
     void end_sessions(const std::string& name) override;
     void set_disabled(const std::string& name, bool is_disabled) override;
-    bool is_disabled(const std::string& name) const override { return disabled_.contains(name); }
+    const std::set<std::string>& disabled_names() const override { return disabled_; }
     runtime::awaitable<std::optional<census>> list_sessions() override;
     std::vector<pool_load> defined_pool_loads() const override;
+    wait_counts count_waits() const override;
+    std::vector<ha::resolved_host> defined_hosts() const override;
 
 private:
     /// Returns the name of the pools that serve a client's database name.

@@ -40,6 +40,7 @@ public:
     cluster_pools& pools() { return pools_; }
     const cluster_pools& pools() const { return pools_; }
     const std::vector<config::server_host>& hosts() const { return hosts_.hosts(); }
+    const ha::cluster_view_ptr& view() const { return hosts_.view(); }
 
     /// Resolves the hosts, makes the cluster known to the workers, and then calls `done`.
     void open(std::function<void()> done);

@@ -450,6 +450,11 @@ session_facts facts_of(const session_state& session)
         facts.statement_node = session.work().progress.node();
     }
     facts.is_defined = session.client.is_defined();
+    if (session.client.is_replication && session.client.pool) {
+        const auto mode = protocol::startup_value(session.client.pool->key, "replication");
+        facts.replication =
+            mode == "database" ? session_replication::logical : session_replication::physical;
+    }
     report_pinning(session, facts);
     report_pool_use(session, facts);
     return facts;

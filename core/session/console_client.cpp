@@ -1,6 +1,7 @@
 #include "core/session/client_session.hpp"
 
 #include "core/runtime/loop/awaited_value.hpp"
+#include "core/session/startup/client_login.hpp"
 #include "core/session/worker/worker_context.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
@@ -32,7 +33,8 @@ task<> answer_console(client& client, std::string text)
         {.text = std::move(text),
          .user = std::string{client.user()},
          .client = fmt::format("host={} port={}", client.peer_name(), client.peer_port),
-         .is_admin = client.settings->admin_users.contains(std::string{client.user()}),
+         .is_admin = client.settings->admin_users.contains(std::string{client.user()}) ||
+                     has_console_socket_login(client),
          .is_wanted = answer.is_wanted()},
         answer.deliver());
     co_await client.wait_until([&] { return answer.is_there(); },
@@ -76,6 +78,7 @@ task<> serve_console(client& client)
         if (type == 'X') co_return;
         if (type == 'Q') {
             co_await answer_console(client, std::move(text));
+            if (client.worker.replies.is_empty()) break;  // the session has ended first
         } else if (type != 'S' && type != 'H' && !std::exchange(skips, true)) {
             client.worker.replies.error_response(
                 {.sqlstate = "0A000",

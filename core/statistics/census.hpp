@@ -59,6 +59,8 @@ enum class session_wait : std::uint8_t {
     server,  ///< It waits for a primary, a new connection, a catalog lookup or a standby's replay.
 };
 
+enum class session_replication : std::uint8_t { none, logical, physical };
+
 /// What SHOW tells of one session.
 struct session_facts {
     std::uint32_t pid = 0;  ///< That its client was told in BackendKeyData; 0: not yet.
@@ -91,6 +93,7 @@ struct session_facts {
     clock::duration transaction_time{};  ///< Zero outside a transaction block.
     /// `login_database` has its own servers, so the node IDs are not those of the managed cluster.
     bool is_defined = false;
+    session_replication replication = session_replication::none;
 
     /// Returns the database as pool_origin::name has it.
     const std::string& pool_name() const { return is_defined ? login_database : database; }

@@ -127,6 +127,7 @@ void primary_tracking::forget_other_cluster(const std::function<void()>& end_pla
 
 void primary_tracking::find_first_primary()
 {
+    if (config_.is_unused) return clear_alert("no primary");
     if (record_.has_history || record_.plan.is_active() || !observed_.is_complete) return;
     const bool is_stale =
         std::ranges::any_of(observed_.servers, [this](const server_evidence& each) {

@@ -262,7 +262,8 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
         const bool is_same = before && before->status == out.status && before->role == out.role;
         out.last_status_change = is_same ? before->last_status_change : wall;
     }
-    if (next->primary < 0 || next->nodes[static_cast<std::size_t>(next->primary)].is_closed) {
+    if (next->primary < 0 ? !config_.is_unused
+                          : next->nodes[static_cast<std::size_t>(next->primary)].is_closed) {
         next->outage = explain_outage(*next, decided_, evidence(), config_.failover, now_);
         if (next->outage.stalled_since && view_ && view_->outage.stalled_since &&
             view_->outage.needs_administrator == next->outage.needs_administrator)

@@ -1,5 +1,7 @@
 #include "ha/view/cluster_config.hpp"
 
+#include "config/parameters/database_names.hpp"
+
 #include <algorithm>
 #include <string_view>
 
@@ -183,6 +185,7 @@ cluster_config cluster_config_of(const config::settings& settings,
 {
     cluster_config cluster;
     cluster.mode = settings.backend_clustering_mode;
+    cluster.is_unused = config::has_only_definitions(settings);
     cluster.trusts_reports = settings.failover_on_backend_error;
     cluster.search_warning_after = settings.search_primary_node_timeout;
     cluster.delay = delay_of(settings);

@@ -149,6 +149,8 @@ struct cluster_config {
     /// does.
     std::chrono::milliseconds search_warning_after{300'000};
     std::chrono::milliseconds discovery_period{};  ///< Zero: backend_discovery is off.
+    /// Only names with their own servers are configured, so no primary is missing.
+    bool is_unused = false;
 
     bool discovers() const { return discovery_period.count() > 0; }
     bool is_raw() const { return mode == config::clustering_mode::raw; }

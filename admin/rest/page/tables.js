@@ -62,7 +62,7 @@ function showBalancing({measured, since, server_seconds, standby_share, primary_
 
 function showPools({pools}) {
   const links = (pool) => pool.connections.map((each) =>
-    `node ${each.server}: ${each.in_use} in use, ${each.idle} idle`).join("; ");
+    `${each.host ?? `node ${each.server}`}: ${each.in_use} in use, ${each.idle} idle`).join("; ");
   $("pools").replaceChildren(pools.length ? table(
     [["database"], ["user"], ["active", "n"], ["idle", "n"], ["in transaction", "n"], ["waiting", "n"],
       ["connections"]],
@@ -76,7 +76,8 @@ function poolUse(session) {
   if (session.waiting_for) return make("span", {className: "wrong"}, waits[session.waiting_for]);
   if (session.holding_seconds === null) return "–";
   const nodes = session.connections.map((each) => each.server).join(", ");
-  return `holding ${nodes ? `node ${nodes}` : "a slot"} for ${duration(session.holding_seconds)}`;
+  const held = session.connections[0]?.host ?? (nodes ? `node ${nodes}` : "a slot");
+  return `holding ${held} for ${duration(session.holding_seconds)}`;
 }
 
 function sessionRow(session) {

@@ -15,6 +15,8 @@
 #include <openssl/rand.h>
 
 #include <algorithm>
+#include <sys/socket.h>
+#include <unistd.h>
 #include <utility>
 
 // Authenticates a client by the method that pool_hba.conf or the servers require.
@@ -510,9 +512,26 @@ task<bool> client_login::authenticate_without_servers(const protocol::startup_re
     co_return false;
 }
 
+bool has_console_socket_login(const client& who)
+{
+    // A client that a local proxy has passed on has an address, but the proxy's credentials.
+    if (!who.settings->console_socket_login || who.user() != "pgbouncer" ||
+        config::ip_address::parse(who.peer_host))
+        return false;
+    const auto get_option = [&who](int name, auto& value) {
+        socklen_t length = sizeof value;
+        return ::getsockopt(who.socket.fd(), SOL_SOCKET, name, &value, &length) == 0;
+    };
+    int domain = 0;
+    ucred peer{};
+    return get_option(SO_DOMAIN, domain) && domain == AF_UNIX && get_option(SO_PEERCRED, peer) &&
+           peer.uid == ::geteuid();
+}
+
 /// Whether the client may use the console, and is who it says.
 task<bool> client_login::authenticate_for_console(const protocol::startup_result& asked)
 {
+    if (has_console_socket_login(client_)) co_return true;
     const std::string name{client_.user()};
     const bool is_allowed = client_.settings->admin_users.contains(name) ||
                             client_.settings->stats_users.contains(name);

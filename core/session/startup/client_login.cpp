@@ -305,7 +305,9 @@ task<> client_login::resolve_peer_name()
 
 void client_login::enter_console(const cancel_key& key)
 {
-    const welcome told{.parameters = {{"server_version", "1.18.0/bouncer"},
+    const auto* const version =
+        client_.settings->console_extended_columns ? "1.25.0/bouncer" : "1.18.0/bouncer";
+    const welcome told{.parameters = {{"server_version", version},
                                       {"client_encoding", "UTF8"},
                                       {"server_encoding", "UTF8"},
                                       {"DateStyle", "ISO"},

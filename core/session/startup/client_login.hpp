@@ -196,6 +196,9 @@ private:
     bool has_requested_password_ = false;  // pgtorii has asked for a password
 };
 
+/// Returns true if console_socket_login makes this client an administrator of the console.
+bool has_console_socket_login(const client& who);
+
 enum class header_status : std::uint8_t {
     accepted,
     missing,  ///< The connection may only start TLS and send another instance's cancel request.
