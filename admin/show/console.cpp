@@ -24,6 +24,7 @@ constexpr std::string_view help = R"(
 	SHOW PEERS|PEER_POOLS|SOCKETS|ACTIVE_SOCKETS|LISTS|MEM|STATE
 	SHOW DNS_HOSTS|DNS_ZONES
 	SHOW STATS|STATS_TOTALS|STATS_AVERAGES|TOTALS
+	SET key = value
 	RELOAD
 	PAUSE [<db>]
 	RESUME [<db>]
@@ -37,6 +38,19 @@ constexpr std::string_view help = R"(
 )";
 
 constexpr const char* census_failure = "could not collect the session list";
+
+/// Drivers set these when they connect. The console accepts them from any user, and ignores them.
+bool is_driver_setting(std::string_view name)
+{
+    constexpr std::string_view names[] = {"application_name",
+                                          "client_encoding",
+                                          "datestyle",
+                                          "default_transaction_isolation",
+                                          "extra_float_digits",
+                                          "standard_conforming_strings",
+                                          "timezone"};
+    return std::ranges::contains(names, lower_case(name));
+}
 
 std::string invalid_command(std::string_view text)
 {
@@ -55,6 +69,7 @@ struct console::action {
 const console::action* console::find_action(std::string_view keyword)
 {
     static constexpr action actions[] = {
+        {"set", &console::set},
         {"reload", &console::reload},
         {"pause", &console::pause, true},
         {"resume", &console::resume, true},
@@ -133,6 +148,12 @@ console::outcome console::execute(call asked)
     const auto& command = asked.command;
     const auto* const found = find_action(command.keyword);
     if (!found) co_return invalid_command(asked.query.text);
+    if (command.keyword == "set" && is_driver_setting(command.argument)) {
+        asked.out.notice_response(
+            {.severity = "NOTICE", .sqlstate = "00000", .message = "SET ignored"});
+        asked.out.command_complete("SET");
+        co_return "";
+    }
     if (!asked.query.is_admin) co_return "admin access needed";
     auto refusal = found->names_database ? check_database(command) : "";
     if (!refusal.empty()) co_return refusal;
@@ -175,6 +196,15 @@ console::outcome console::wait_for_census(call asked,
         if (stopped) break;
     }
     co_return fmt::format("{} was canceled before it completed", upper_case(asked.command.keyword));
+}
+
+console::outcome console::set(call asked)
+{
+    const auto refused = co_await proxy_.set_pgbouncer_setting(lower_case(asked.command.argument),
+                                                               asked.command.value);
+    if (!refused) co_return "";
+    co_return fmt::format("SET failed: {}{}{}", refused->message,
+                          refused->detail.empty() ? "" : ". ", refused->detail);
 }
 
 console::outcome console::reload(call asked)

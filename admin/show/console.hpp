@@ -45,6 +45,7 @@ private:
     /// Takes a census until `is_over` holds for one.
     outcome wait_for_census(call asked, std::function<bool(const core::census&)> is_over);
 
+    outcome set(call asked);
     outcome reload(call asked);
     outcome pause(call asked);
     outcome resume(call asked);

@@ -6,6 +6,7 @@
 #include "config/parameters/address_lists.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/show.hpp"
+#include "config/pgbouncer/pgbouncer_settings.hpp"
 #include "core/options/command_line.hpp"
 #include "ha/client/address_source_io.hpp"
 
@@ -31,6 +32,13 @@ console_result show_version(const console_source& source)
 console_result show_config(const console_source& source)
 {
     console_result result{.columns = {"key", "value", "default", "changeable"}};
+    if (source.is_extended()) {
+        for (const auto& each : config::pgbouncer_settings(source.settings())) {
+            result.rows.push_back(
+                {each.name, each.value, each.default_text, each.is_changeable ? "yes" : "no"});
+        }
+        return result;
+    }
     config::for_each_parameter([&](const config::section&, const config::parameter& row) {
         if (row.slots != config::slots::none || !row.alias_of.empty()) return;
         result.rows.push_back(

@@ -39,6 +39,9 @@ public:
     /// Reads the configuration files again, as SIGHUP does, and applies all of them or none.
     /// Returns when new connections use the result. The reasons may quote authentication files.
     virtual runtime::awaitable<reload_result> reload() = 0;
+    /// Changes a setting that PgBouncer has, given with its name and units, until the next reload.
+    virtual runtime::awaitable<ha::outcome> set_pgbouncer_setting(std::string name,
+                                                                  std::string value) = 0;
     /// Returns the result of the last reload, without quotations from authentication files. It is
     /// `applied` before the first one.
     virtual const reload_result& last_reload() const = 0;

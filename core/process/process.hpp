@@ -46,6 +46,11 @@ public:
     const runtime::tls_contexts& tls() const override { return tls_; }
     ha::watchdog_report watchdog() const override { return watchdog_report_.get(); }
     runtime::awaitable<reload_result> reload() override { return reloader_.run(); }
+    runtime::awaitable<ha::outcome> set_pgbouncer_setting(std::string name,
+                                                          std::string value) override
+    {
+        return reloader_.override_setting(std::move(name), std::move(value));
+    }
     const reload_result& last_reload() const override { return reloader_.last(); }
     secret_failures last_secret_check() const override { return reloader_.failures(); }
     config::load_outcome preview_reload() const override { return reloader_.preview(); }

@@ -233,6 +233,26 @@ def test_kill_client_ends_one_session_and_kill_ends_all(cluster):
         assert own.send(wire.query(f"KILL_CLIENT {client_id}")).answer(until="E").kinds == "E"
 
 
+def test_set_changes_a_setting_of_pgbouncer_until_the_next_reload(cluster):
+    with start(cluster, on(cluster.primary, "shop")) as gate:
+        console, watcher = Console(gate), Console(gate, "watcher")
+        for command, size in (("SET default_pool_size=3", 3), ("set default_pool_size TO '4';", 4), ("RELOAD", 20)):
+            console.ask(command)
+            assert cells(console, "DATABASES", "pool_size", name="shop") == [(size,)]
+        console.ask("SET max_client_conn = 77")
+        assert cells(console, "CONFIG", "value default changeable", key="max_client_conn") == [("77", "100", "yes")]
+        assert gate.one("PGPOOL SHOW max_client_connections", dbname="shop") == "77"
+        for setting in ("failover_command = 'true'", "listen_port = 1", "default_pool_size = many"):
+            assert console.refusal(f"SET {setting}").startswith("SET failed: "), setting
+        for setting in ("default_pool_size", "default_pool_size = 1 2", "default_pool_size = '1", "= 1"):
+            assert console.refusal(f"SET {setting}").startswith("invalid command"), setting
+        assert watcher.refusal("SET stats_users = other") == "admin access needed"
+        for command in ("SET extra_float_digits = 3", "SET application_name = 'a driver''s name'"):
+            assert watcher.ask(command) == [{"tag": "SET"}]
+        console.ask("SET stats_users = 'watcher, other'")
+        assert Console(gate, "other").ask("SHOW VERSION")
+
+
 def test_an_unchanged_configuration_has_no_shutdown_and_no_socket_login(cluster):
     with start_plain(cluster) as gate:
         assert Console(gate).refusal("SHUTDOWN") == "SHUTDOWN requires console_extended_columns"

@@ -87,6 +87,10 @@ max_pool = 1
     {
         co_return ha::connection_loan{};
     }
+    runtime::awaitable<ha::outcome> set_pgbouncer_setting(std::string, std::string) override
+    {
+        co_return std::nullopt;
+    }
     core::secret_failures last_secret_check() const override { return {}; }
     std::vector<std::string> unresolved_peers() const override { return {}; }
     ha::availability availability() const override { return ha::availability::serving; }
