@@ -281,6 +281,8 @@ console::outcome console::wait_close(call asked)
 
 console::outcome console::kill(call asked)
 {
+    if (asked.command.argument.empty() && !proxy_.settings()->console_extended_columns)
+        co_return "a database is required";
     proxy_.databases()->pause(asked.command.argument);
     proxy_.databases()->end_sessions(asked.command.argument);
     proxy_.databases()->reconnect(asked.command.argument);

@@ -167,8 +167,11 @@ struct reload_checker {
     /// pgtorii starts without its auth_file, but a reload must not lock out all users.
     void check_auth_file() const
     {
+        const bool had_users = std::ranges::any_of(applied.secret_files, [this](const auto& path) {
+            return applied.texts.contains(path);
+        });
         for (const auto& path : fresh.secret_files) {
-            if (applied.texts.contains(path) && !fresh.texts.contains(path))
+            if (had_users && !fresh.texts.contains(path))
                 refuse(path, "the file can no longer be read", "Restore it, and reload again.");
         }
     }

@@ -106,6 +106,9 @@ with_override(const config_file& earlier, const std::string& name, const std::st
         if (each.level == severity::error)
             return problem{without_passwords(each.message), each.hint};
     }
+    const auto is_read = [&file](const auto& path) { return file.texts.contains(path); };
+    if (name == "auth_file" && !std::ranges::all_of(file.secret_files, is_read))
+        return problem{"could not read the file", {}};
     if (!reload(earlier.loaded.values, file.loaded.values).kept.empty())
         return problem{fmt::format("this value of \"{}\" requires a restart", name), {}};
     return file;

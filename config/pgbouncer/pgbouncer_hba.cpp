@@ -93,6 +93,11 @@ bool is_role_token(std::string_view token)
 /// string.
 std::string unsupported_part(const std::vector<std::string>& fields, std::size_t method_at)
 {
+    if (fields[method_at] == "pam") return "pam";
+    for (auto at = method_at + 1; at < fields.size() && fields[method_at] != "ldap"; ++at) {
+        if (at > method_at + 1 || !fields[at].starts_with("map="))
+            return fields[at].substr(0, fields[at].find('=', 1));
+    }
     for (const std::size_t at : {1U, 2U}) {
         for (auto& name : hba_parts(fields[at], ",")) {
             if (is_role_token(name) || name.starts_with('/') || name.starts_with("\"/"))
@@ -139,7 +144,6 @@ public:
         append(made, records("all", is_rest_limited, method), place.line);
         append(made, records("replication", limit_of(method, {"replication"}).is_default, method),
                place.line);
-        warn_of_unchecked_users(method, place);
         return made;
     }
 
@@ -175,21 +179,6 @@ private:
     static bool needs_no_password(std::string_view method)
     {
         return method == "trust" || method == "cert";
-    }
-
-    /// Warns where a custom auth_query decides who may log in for PgBouncer, but not for pgtorii.
-    void warn_of_unchecked_users(std::string_view method, const ini_entry& place)
-    {
-        if (!needs_no_password(method) && method != "password") return;
-        const auto is_unchecked = [&](const pgbouncer_line& each) {
-            return !each.option("auth_query").empty() && each.option("user").empty();
-        };
-        if (std::ranges::none_of(databases_, is_unchecked)) return;
-        conversion_.warn(place,
-                         fmt::format("with the method {}, the server decides on the users that "
-                                     "auth_query does not return",
-                                     method),
-                         "To refuse them, use scram-sha-256 or md5.");
     }
 
     /// The databases in which a method must be restricted to the users in auth_file.
@@ -301,8 +290,15 @@ private:
         if (fields[0] == "hostssl" && requires_certificate_ && fields[at] != "reject" &&
             fields[at] != "cert")
             fields.emplace_back("clientcert=verify-ca");
-        warn_of_unchecked_users(fields[at], place);
         const auto limit = limit_of(fields[at], hba_parts(fields[1], ","));
+        if ((limit.is_default || !limit.exceptions.empty()) &&
+            std::ranges::any_of(hba_parts(fields[2], ","),
+                                [](const auto& each) { return each.starts_with('@'); }))
+            conversion_.warn(
+                place,
+                fmt::format("with the method {}, the users in another file are refused",
+                            fields[at]),
+                "List them in the line.");
         const auto rest = record_of(fields, at, limit.is_default);
         if (!limit.exceptions.empty()) {
             fields[1] = fmt::format("{}", fmt::join(limit.exceptions, ","));

@@ -89,13 +89,21 @@ private:
               "the file defines no databases", "Add one to [databases], as in: app = host=db1"}});
     }
 
+    /// It may be a misspelled restriction, and nobody reads the warnings of a file that is run.
+    void report_unknown(const ini_entry& entry, std::string_view what)
+    {
+        if (conversion_.is_direct())
+            conversion_.fail(entry, fmt::format("{} is not recognized", what));
+        else
+            conversion_.warn(entry, fmt::format("{} is not recognized and is ignored", what));
+    }
+
     void convert_entry(const ini_entry& entry)
     {
         if (entry.section == "pgbouncer") {
             const auto* const row = find_pgbouncer_row(pgbouncer_section::pgbouncer, entry.name);
             if (row == nullptr)
-                conversion_.warn(entry, fmt::format("{} is not recognized and is ignored",
-                                                    in_quotes(entry.name)));
+                report_unknown(entry, in_quotes(entry.name));
             else if (conversion_.find(entry.name) == &entry)  // the last line wins
                 convert_setting(*row, entry);
         } else if (entry.section == "databases" || entry.section == "users" ||
@@ -164,8 +172,7 @@ private:
                     fmt::format("{} of {} {}", is_shown ? printable(option) : "an option", name,
                                 in_quotes(line.name()));
                 if (row == nullptr)
-                    conversion_.warn(*line.entry,
-                                     fmt::format("{} is not recognized and is ignored", what));
+                    report_unknown(*line.entry, what);
                 else
                     check_option(*row, *line.entry, what, value);
             }

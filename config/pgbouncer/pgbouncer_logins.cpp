@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <set>
 #include <utility>
 
 namespace pgtorii::config {
@@ -76,9 +77,24 @@ private:
                                                 server_user_prefix));
         const bool has_lookup = std::ranges::any_of(
             databases_, [](const auto& each) { return !each.option("auth_user").empty(); });
+        if (has_lookup || auth_type_ == "plain" || auth_type_ == "hba") block_empty_passwords();
         if (users_.names.empty() && !has_lookup && auth_type_ != "pam" && auth_type_ != "any" &&
             auth_type_ != "ldap")
             conversion_.warn(place, "auth_file has no users: no client can log in");
+    }
+
+    /// An empty password keeps both auth_query and the server from judging a user's password. So
+    /// does a verifier that no password matches.
+    void block_empty_passwords()
+    {
+        std::set<std::string> known;
+        for (const auto& each : users_.entries) known.insert(each.user);
+        const auto zeros = std::string(43, 'A') + '=';
+        const auto verifier = fmt::format("SCRAM-SHA-256$4096:{0}${0}:{0}", zeros);
+        for (const auto& name : users_.names) {
+            if (!name.starts_with(server_user_prefix) && known.insert(name).second)
+                users_.entries.push_back({name, pool_passwd_field_of(verifier)});
+        }
     }
 
     /// Adds the passwords in [databases]. Each is used to log in to the servers of its own entry,

@@ -67,8 +67,9 @@ public:
         const auto auth = lower_case(conversion_.value("auth_type"));
         // Set ssl_ca_cert only if needed, because it makes pgtorii reject invalid client
         // certificates.
-        if (mode.starts_with("verify") || auth == "cert" || auth == "hba")
-            put_file("client_tls_ca_file", "ssl_ca_cert");
+        has_client_authority_ = (mode.starts_with("verify") || auth == "cert" || auth == "hba") &&
+                                !conversion_.value("client_tls_ca_file").empty();
+        if (has_client_authority_) put_file("client_tls_ca_file", "ssl_ca_cert");
         if (!is_cipher_alias(conversion_.value("client_tls_ciphers")))
             conversion_.put("client_tls_ciphers", "ssl_ciphers");
         const auto curve = conversion_.value("client_tls_ecdhcurve");
@@ -89,6 +90,11 @@ public:
             if (conversion_.value("server_tls_ca_file").empty())
                 conversion_.add("backend_ssl_ca_cert", "system", "server_tls_ca_file is not set");
             put_file("server_tls_ca_file", "backend_ssl_ca_cert");
+        } else if (has_client_authority_ && !conversion_.is_direct()) {
+            conversion_.warn(
+                conversion_.place_of("client_tls_ca_file"),
+                "pgtorii also verifies the servers' certificates by client_tls_ca_file",
+                "If another authority has signed them, set backend_ssl_ca_cert.");
         }
         put_file("server_tls_cert_file", "backend_ssl_cert");
         put_file("server_tls_key_file", "backend_ssl_key");
@@ -123,6 +129,7 @@ private:
     }
 
     pgbouncer_conversion& conversion_;
+    bool has_client_authority_ = false;
 };
 
 }  // namespace

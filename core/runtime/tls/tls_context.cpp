@@ -235,7 +235,8 @@ void set_server_verification(SSL_CTX* context, const config::settings& values, s
              "could not load the system's root certificates");
     } else if (!values.backend_ssl_ca_cert.empty()) {
         load_authorities(context, path_of(values, values.backend_ssl_ca_cert), {});
-    } else if (!values.ssl_ca_cert.empty() || !values.ssl_ca_cert_dir.empty()) {
+    } else if (!values.is_from_pgbouncer_ini &&  // there, these are for clients only
+               (!values.ssl_ca_cert.empty() || !values.ssl_ca_cert_dir.empty())) {
         load_authorities(context, path_of(values, values.ssl_ca_cert),
                          path_of(values, values.ssl_ca_cert_dir));
     } else if (mode >= server_tls::verify_ca) {

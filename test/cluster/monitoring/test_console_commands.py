@@ -256,6 +256,7 @@ def test_set_changes_a_setting_of_pgbouncer_until_the_next_reload(cluster):
 def test_an_unchanged_configuration_has_no_shutdown_and_no_socket_login(cluster):
     with start_plain(cluster) as gate:
         assert Console(gate).refusal("SHUTDOWN") == "SHUTDOWN requires console_extended_columns"
+        assert Console(gate).refusal("KILL") == "a database is required"
         assert "password" in login_error(gate, host=str(gate.directory), dbname="pgbouncer", user="pgbouncer")
         assert gate.one("SELECT 1") == 1
 

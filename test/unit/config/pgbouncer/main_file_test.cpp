@@ -67,6 +67,10 @@ TEST_CASE("A reload is rejected if the file has lost its databases, format or au
     const auto ini = directory.read("f", std::string{plain_ini} + "unix_socket_mode = 0700\n");
     CHECK(reloaded(ini, plain_ini).empty());
     CHECK(reloaded(ini, "").contains("error: the file is empty, or its format has changed"));
+    CHECK(reloaded(ini, std::string{plain_ini} + "auth_file = typo\n").contains("typo: error"));
+    CHECK_FALSE(with_override(ini, "auth_file", "typo"));
+    CHECK(reloaded(ini, std::string{plain_ini} + "client_tls_ssl_mode = require\n")
+              .contains("error: \"client_tls_ssl_mode\" is not recognized"));
     std::filesystem::remove(users);
     CHECK(reloaded(ini, plain_ini).contains("users: error: the file can no longer be read"));
     const auto conf = directory.read("f", "database_definition0 = 'name=a'\n");

@@ -339,7 +339,8 @@ TEST_CASE("Records of auth_hba_file allow no more than they did")
         converted_hba_lines("host all eve,bob 10.0.0.0 255.0.0.0 trust") ==
         "host all \"bob\" 10.0.0.0 255.0.0.0 trust\nhost all eve,bob 10.0.0.0 255.0.0.0 reject\n");
     for (const std::string line : {"host all +adm 127.0.0.1/32 md5", "host all bob samehost md5",
-                                   "host all bob 127.0.0.1/8 md5",
+                                   "host all bob 127.0.0.1/8 md5", "host all all all pam",
+                                   "host all all all md5 clientcert=verify-ca",
                                    "host all bob 10.0.1.0 255.0.0.0 md5", "local samerole all md5"})
         CHECK(converted_hba_lines(line) == "# " + line + "\n");
     CHECK(converted_hba_lines("host all all all md5") == "host all all all md5\n");
@@ -355,6 +356,17 @@ TEST_CASE("Records of auth_hba_file allow no more than they did")
               "hostssl all all ::/0 md5 clientcert=verify-ca\n");
     }
     CHECK(converted_hba_lines("hostnossl all all ::/0 md5", verified).starts_with("#"));
+}
+
+TEST_CASE("An empty password keeps auth_query from admitting its user")
+{
+    const auto passwords_with = [](const std::string& settings) {
+        return import_valid_ini(ini_with("app =\n", settings), {},
+                                {{"/etc/users", "\"eve\" \"\"\n"}})
+            .passwords;
+    };
+    CHECK(has(passwords_with("auth_user = lookup\n"), "eve:SCRAM-SHA-256$"));
+    CHECK(passwords_with("").empty());
 }
 
 TEST_CASE("An imported name is matched literally, even if it looks like pool_hba.conf syntax")
