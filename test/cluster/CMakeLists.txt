@@ -25,7 +25,7 @@ if(PGTORII_SANITIZE)
     test_quickstart.py test_patroni.py test_failover_commands.py test_status_page.py test_metrics.py test_doctor.py
     test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py
     test_script_calls.py test_watchdog_service.py test_service_files.py test_problems.py test_rejoin.py test_three_hosts.py
-    test_chart.py test_benchmark.py)
+    test_chart.py test_benchmark.py test_pgbouncer_differential.py)
   if(PGTORII_SANITIZE STREQUAL thread)
     list(REMOVE_ITEM modules test_atomicity.py test_routing_cases.py)
   endif()
@@ -71,6 +71,7 @@ if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(notifications PGTORII_SCRIPTS=300)
   pgtorii_long_test(tenants PGTORII_SCRIPTS=2000)
   pgtorii_long_test(random_changes PGTORII_SCRIPTS=2000)
+  pgtorii_long_test(pgbouncer_differential PGTORII_SCRIPTS=200)
   pgtorii_long_test(query_stats PGTORII_STATEMENTS=1000000)
   pgtorii_long_test(atomicity PGTORII_STORIES=600)
   pgtorii_long_test(verdict_oracle PGTORII_SCHEMAS=2000)
