@@ -57,7 +57,8 @@ constexpr parameter administration_rows[] = {
         .ours(),
     row<&settings::console_extended_columns>(
         "console_extended_columns", "off",
-        "Gives the admin console's tables the columns of PgBouncer 1.25 instead of those of 1.18.")
+        "Gives the admin console the columns of PgBouncer 1.25 instead of those of 1.18, "
+        "PgBouncer's names in SHOW CONFIG, SHUTDOWN, and KILL without a name.")
         .at_reload()
         .ours(),
     row<&settings::console_socket_login>(

@@ -120,7 +120,7 @@ def test_invalid_commands_get_the_errors_of_pgbouncer():
         console = Console(gate)
         assert console.refusal("SELECT 1") == "invalid command 'SELECT 1', use SHOW HELP;"
         assert console.refusal("SHOW NOPE") == "invalid command 'SHOW nope', use SHOW HELP;"
-        assert console.refusal("DISABLE") == "a database is required"
+        assert console.refusal("KILL") == console.refusal("DISABLE") == "a database is required"
         assert console.refusal("RESUME") == "pooler is not paused/suspended"
         console.ask("SHOW HELP")
         assert "SHOW STATS" in console.connection.notices[-1]
