@@ -223,10 +223,8 @@ private:
     /// auth_file nor auth_query has them.
     static bool requires_auth_file_user(const pgbouncer_line& database, std::string_view method)
     {
-        if (database.option("auth_user").empty())
-            return needs_no_password(method) || method == "password";
-        // With user= in the entry, the server never checks that the client's user exists.
-        return needs_no_password(method) && !database.option("user").empty();
+        return database.option("auth_user").empty() &&
+               (needs_no_password(method) || method == "password");
     }
 
     /// Returns the users in auth_file that match a user field of auth_hba_file.

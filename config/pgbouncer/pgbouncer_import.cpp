@@ -220,6 +220,7 @@ private:
         const std::string reset{conversion_.value("server_reset_query")};
         conversion_.put("server_reset_query", "reset_query_list",
                         reset.empty() ? "ABORT" : "ABORT;" + reset);
+        conversion_.add("backend_pid_source", "server", "pg_backend_pid() as through PgBouncer");
         conversion_.add("child_life_time", "0",
                         "only connection_life_time closes idle connections");
         if (values.server_lifetime == 0s)

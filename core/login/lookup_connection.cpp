@@ -2,6 +2,7 @@
 
 #include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"
+#include "ha/view/error.hpp"
 
 #include <fmt/format.h>
 
@@ -46,6 +47,13 @@ runtime::awaitable<bool> lookup_connection::exchange()
     const auto& refusal = talk_.refusal();
     failure_ = fmt::format("Server {}: {}", node_.id, refusal.empty() ? error.message() : refusal);
     co_return false;
+}
+
+bool lookup_connection::is_rejected() const
+{
+    const auto& code = talk_.login().sqlstate();
+    return code.starts_with("28") || code.starts_with("3D") || code.starts_with("42") ||
+           talk_.login().failure() == ha::errc::password_missing;
 }
 
 void lookup_connection::close()

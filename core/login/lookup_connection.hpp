@@ -26,6 +26,8 @@ public:
     int node() const { return node_.id; }
     /// Returns the detail of a log message.
     const std::string& failure() const { return failure_; }
+    /// Returns true if the user, its password or the database has made the login fail.
+    bool is_rejected() const;
     /// Returns false if the server is down or replaced, or waits for its connections to close.
     bool may_stay(const ha::cluster_view& view) const;
 

@@ -201,12 +201,19 @@ awaitable<user_facts_ptr> user_directory::look_up(const subject& user)
         if (!servers.empty() && servers.front() != channel_->node()) close_channel();
     }
     if (known && !channel_ && !may_reconnect) co_return known;
+    is_login_rejected_ = false;
     std::shared_ptr<user_facts> facts;
     for (int tries = 0; !facts && tries < try_count_max; ++tries) {
         if (!channel_ && !co_await open_channel()) break;
         // A standby may have an older password than the cache.
         if (known && settings_->auth_query_node < 0 && channel_->node() != view_->primary) break;
         facts = co_await ask_server(user);
+    }
+    // The clients of a defined name wait for a server that is down, but this will not pass.
+    if (!facts && is_login_rejected_ && settings_->definition) {
+        facts = std::make_shared<user_facts>();
+        facts->is_whole = facts->knows_roles = false;
+        facts->has_query_failed = true;
     }
     const bool is_answered = facts && facts->is_whole;
     if (known && !is_answered) co_return known;
@@ -306,6 +313,7 @@ awaitable<bool> user_directory::open_channel_to(ha::node_view node)
     channel_ = made;
     if (co_await made->connect(tls_)) {
         const bool is_open = co_await converse(made);
+        is_login_rejected_ = made->is_rejected();
         // A reload, or a new view, may have ended it meanwhile.
         if (channel_ != made) co_return false;
         co_return is_open;

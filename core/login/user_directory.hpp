@@ -136,6 +136,7 @@ private:
     std::vector<asker> served_;  // by the running lookup
     std::string database_;       // see subject; of the connection and of the running lookup
     bool may_linger_ = true;
+    bool is_login_rejected_ = false;  // in the running lookup
     bool is_stalled_ = false;
     bool is_looking_up_ = false;
     bool is_channel_outdated_ = false;  // by a reload during the running lookup

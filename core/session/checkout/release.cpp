@@ -156,6 +156,8 @@ bool must_close_connection(const session_state& session, const server_connection
     const auto& view = *session.cluster().view;
     if (view.is_current(server.node(), server.node_generation))
         return is_closed && is_exchangeable(session, server);
+    // The new server of a defined name may lack what a session has written on the old one.
+    if (session.client.is_defined() && !session.checkout.shares_connections()) return false;
     // A standby's old address is no longer monitored, so its connection is treated as lost.
     const bool is_idle_standby = view.primary >= 0 && server.node() != view.primary &&
                                  server.node() != session.pinning.state_node() &&

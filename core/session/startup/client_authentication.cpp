@@ -305,7 +305,8 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
         if (told || was_open || worker_.loop.now() >= give_up) break;
         // The servers are starting, gone, or not looked at yet: clients without such a look-up wait
         // for them, too.
-        was_open = has_open_node(*client_.cluster().view) && client_.cluster().view->primary >= 0;
+        was_open = !client_.is_defined() && has_open_node(*client_.cluster().view) &&
+                   client_.cluster().view->primary >= 0;
         co_await pause_login(user_retry_pause);
     }
     if (!told || (rules.names_roles && !told->knows_roles)) {

@@ -409,6 +409,26 @@ def test_an_open_transaction_ends_on_the_old_server(cluster):
         assert listener.answer().error["S"] == "FATAL"  # it would miss the notifications of the new server
 
 
+def test_in_session_pooling_a_session_stays_on_the_old_server(cluster):
+    with other_cluster() as other, start(cluster, on(cluster.primary, "shop"), pool_mode="session") as gate, \
+            gate.session(dbname="shop") as session:
+        before = session.one(WHERE)
+        gate.reload(**numbered(on(other, "shop")))
+        assert gate.one(WHERE, dbname="shop") == f"{other.port} shop postgres"
+        assert [session.one(WHERE) for _ in range(2)] == [before] * 2
+
+
+def test_a_login_waits_for_the_server_of_its_lookup(cluster):
+    with other_cluster() as other, start(cluster, on(other, "*", LOOKUP, dbname="")) as gate, \
+            wire.Wire(gate.port) as client:
+        assert "auth_query failed" in login_error(gate, dbname="absent", user="ann", password="second")
+        other.stop()
+        client.send(wire.start_up(user="bob", database="shop"))
+        time.sleep(2.5)  # for three attempts
+        other.start()
+        assert not client.answer().error
+
+
 def test_a_move_under_load_fails_no_transaction(cluster):
     with other_cluster() as other, start(cluster, on(cluster.primary, "shop", "pool_size=3")) as gate:
         script = gate.directory / "script.sql"
