@@ -3,7 +3,6 @@
 #include "admin/check/check_findings.hpp"
 #include "config/text/text.hpp"
 #include "core/base/absent_file.hpp"
-#include "core/runtime/control/pid_file.hpp"
 #include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
@@ -261,11 +260,10 @@ std::optional<std::string> program_of(std::string_view text)
     }
 }
 
-process_user find_process_user(const fs::path& pid_file)
+process_user find_process_user(std::optional<pid_t> running)
 {
     const auto own = ::geteuid();
     process_user account{.name = name_of_user(own), .user = own, .groups = {}, .is_self = true};
-    const auto running = runtime::read_pid_file(pid_file);
     const auto status = running ? status_of_process(*running) : std::string{};
     if (status.empty()) {
         account.rights = privileges_of(status_of_process(::getpid()));

@@ -73,9 +73,9 @@ struct process_user {
 /// Returns true if systemd is running and pgtorii.service is installed under this program's prefix.
 bool has_systemd_service();
 
-/// Returns the user of the process named in `pid_file`, or else that of this process. If no pgtorii
+/// Returns the user of the process `running`, or else that of this process. If no pgtorii
 /// is running and the service is installed, the capabilities of the service are assumed.
-process_user find_process_user(const std::filesystem::path& pid_file);
+process_user find_process_user(std::optional<pid_t> running);
 
 /// Checks whether the user can run `program`, which is a path or a name to search in PATH.
 program_facts inspect_program(const std::string& program, const process_user& account);

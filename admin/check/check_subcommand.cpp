@@ -15,6 +15,7 @@
 #include "admin/check/detection_time.hpp"
 #include "admin/check/rehearsal.hpp"
 #include "admin/cli/check_config.hpp"
+#include "admin/cli/verbs.hpp"
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/failover_problems.hpp"
 #include "admin/problems/notices.hpp"
@@ -101,7 +102,9 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         auto facts = check::probe_servers(conf, read.login, read.tls);
         add(check::verify_discovered(conf, facts));
         const auto pid_file = runtime::pid_file_path(conf.values.pid_file_name, call.config_file);
-        const auto account = check::find_process_user(pid_file);
+        const auto account = check::find_process_user(conf.values.pid_file_name.empty()
+                                                          ? find_process(call.config_file)
+                                                          : runtime::read_pid_file(pid_file));
         const bool checks_this_host = scope == check_scope::everything;
         if (checks_this_host) add(check::check_start(conf, call, account));
         if (checks_this_host && account.is_running)

@@ -308,7 +308,9 @@ def test_pgtorii_runs_and_reloads_from_a_pgbouncer_ini(cluster):
     with running_from(ini) as process, session(port, "bob") as client:
         if os.geteuid() == 0:
             assert f"Uid:\t{pwd.getpwnam(harness.OWNER).pw_uid}\t" in Path(f"/proc/{process.pid}/status").read_text()
-        assert run_program("status", "-f", ini).returncode == 0
+        for command in ("status", "check"):
+            result = run_program(command, "-f", ini)
+            assert result.returncode == 0, result
         assert not client.one("SELECT pg_is_in_recovery()")
 
         assert server_identity(port, "alice", PASSWORDS["alice"], "shop") is None
