@@ -415,8 +415,13 @@ def test_migration(cluster):
     (home / "userlist.txt").write_text('"alice" "wonderland"\n')
     (home / "pgbouncer.ini").write_text("[databases]\nshop = host=db1 port=5432\n[pgbouncer]\nlisten_addr = *\n"
                                         "auth_type = md5\nauth_file = /etc/pgbouncer/userlist.txt\n")
-    import_config, check, trial, _, _, inspect, upgrade, ask, second_trial, _, _, balance = blocks_of(
+    direct, import_config, check, trial, _, _, inspect, upgrade, ask, second_trial, _, _, balance = blocks_of(
         ROOT / "docs/migration.md")
+    check_ini, start_from_ini = direct.splitlines()
+    machine.run(check_ini)
+    with machine.running_proxy(start_from_ini):
+        output = machine.run("PGPASSWORD=wonderland psql -h localhost -p 6432 -U alice shop -Atc 'SELECT current_user'")
+        assert output == "alice\n"
     machine.run(import_config)
     machine.run(check)
     with machine.running_proxy(trial):
