@@ -275,8 +275,9 @@ void pool_budget::serve(std::span<budget_limit* const> limits)
         const auto& own = first.slot.account->limits_;
         if (const auto* const obstacle = blocking_limit_of(first)) {
             // Neither of the limits of a user and a database contains the other, so other pools
-            // could keep one of them exhausted at all times.
-            if (queue->blocked_by == own[user_limit].get() &&
+            // could keep one of them exhausted at all times. Defined names accept that, as
+            // PgBouncer does, so that a full name takes nothing from a user's other names.
+            if (!limits_.of_definitions && queue->blocked_by == own[user_limit].get() &&
                 obstacle == own[database_limit].get() && ++queue->miss_count > 1) {
                 queue->has_user_claim = true;
                 ++own[user_limit]->slot_count;
