@@ -38,6 +38,8 @@ class Client:
 class Limit:
     """At most `size` of these clients have a server connection at once."""
 
+    setting: str
+    owner: str
     size: int
     clients: set[Client] = dataclasses.field(default_factory=set)
 
@@ -146,32 +148,35 @@ class RandomFile:
     def keeps_connection(self, client: Client) -> bool:
         return self._setting(client, "pool_mode", default="session") == "session"
 
-    def limits(self) -> dict[str, Limit]:
-        """All limits on the load, by their descriptions."""
+    def limits(self) -> list[Limit]:
+        """All limits on the load."""
         found = {}
         for client in self.clients:
             role = self._role(client)
-            for what, size in ((f"the pool of {client.name} and {role}", self._pool_size(client)),
-                               (f"max_db_connections of {client.name}", self._setting(client, "max_db_connections")),
-                               (f"max_user_connections of {role}", self._setting(client, "max_user_connections"))):
+            for setting, owner, size in (
+                    ("pool_size", f"{role} at {client.name}", self._pool_size(client)),
+                    ("max_db_connections", client.name, self._setting(client, "max_db_connections")),
+                    ("max_user_connections", role, self._setting(client, "max_user_connections"))):
                 if size:
-                    found.setdefault(what, Limit(size)).clients.add(client)
-        return found
+                    found.setdefault((setting, owner), Limit(setting, owner, size)).clients.add(client)
+        return list(found.values())
 
-    def violations(self, holders: set[Client], waiters: set[Client]) -> list[str]:
-        """What is wrong if `holders` have a server connection and `waiters` wait for one.
+    def excesses(self, holders: set[Client]) -> list[str]:
+        """The limits that are exceeded if `holders` have a server connection."""
+        return [f"{count} connections are in use, but {limit.setting} of {limit.owner} allows {limit.size}"
+                for limit in self.limits() if (count := len(limit.clients & holders)) > limit.size]
 
-        No limit may be exceeded, and each waiter needs a limit that is reached. That determines the count of each pool
-        unless pools share a limit; the order of arrival then decides which of them gets a connection.
+    def needless_waits(self, holders: set[Client], waiters: set[Client]) -> list[str]:
+        """The waiters for which no limit is reached.
+
+        With excesses(), this determines the count of each pool unless pools share a limit; the order of arrival then
+        decides which of them gets a connection.
         """
-        found, unexplained = [], set(waiters)
-        for what, limit in self.limits().items():
-            count = len(limit.clients & holders)
-            if count > limit.size:
-                found.append(f"{count} connections are in use, but {what} allows {limit.size}")
-            if count >= limit.size:
+        unexplained = set(waiters)
+        for limit in self.limits():
+            if len(limit.clients & holders) >= limit.size:
                 unexplained -= limit.clients
-        return found + sorted({f"{each.user} waits for {each.name}, but no limit is reached" for each in unexplained})
+        return sorted({f"{each.user} waits for {each.name}, but no limit is reached" for each in unexplained})
 
     def has_determined_servers(self, name: str) -> bool:
         """False if it depends on timing which of its servers a name uses, as a pool may open only one connection."""
@@ -184,5 +189,5 @@ class RandomFile:
         for client in self.clients:
             if client.name == name:
                 pools[self._role(client)].add(client)
-        return any(len(pool) > 1 and all(limit.size > 1 and limit.clients == pool for limit in self.limits().values()
+        return any(len(pool) > 1 and all(limit.size > 1 and limit.clients == pool for limit in self.limits()
                                          if limit.clients & pool) for pool in pools.values())

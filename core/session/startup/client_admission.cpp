@@ -281,7 +281,8 @@ task<std::optional<opening>> client_login::open_unless_cached(login_need need, b
     co_await wait_while_paused();
     auto& pool = client_.cluster().links;
     const bool is_unauthenticated = relays && !client_.pool->credential;
-    if (!checkout_.has_primary_slot() &&
+    // An extra slot is returned after the login, but a replication client keeps its connection.
+    if (!checkout_.has_primary_slot() && !client_.is_replication &&
         !(is_unauthenticated ? pool.has_free_turn(*client_.pool) : checkout_.try_primary_slot()))
         checkout_.take_extra_slot();
     if (checkout_.has_extra_slot()) {

@@ -111,6 +111,7 @@ class Load:
     def __init__(self, file: RandomFile, port: int, turnstile: Turnstile):
         self._file, self._port, self._turnstile = file, port, turnstile
         self._origins: list[tuple[Client, tuple]] = []
+        self._logged_in: list[Client] = []
         self._served: list[Client] = []
         self._failures: list[str] = []
         self._may_go_on = threading.Event()
@@ -162,6 +163,7 @@ class Load:
         try:
             with wire.Wire(self._port) as own:
                 own.log_in(user=client.user, database=client.name)
+                self._logged_in.append(client)
                 ask(read)
                 ask(self._turnstile.statement(client))
                 if writes:
@@ -179,18 +181,20 @@ class Load:
         def problems() -> list[str]:
             assert not self._failures, self._failures[0]
             holders, waiters = observe()
-            found = self._file.violations(holders, waiters)
+            # No holder gives its connection up here, so an excess is final.
+            assert not (excesses := self._file.excesses(holders)), f"while {when}: {'; '.join(excesses)}"
+            found = self._file.needless_waits(holders, waiters)
             shown = sum(int(row[3]) for row in console.query("SHOW POOLS").rows)
-            if shown != len(waiters):
+            # pgtorii does not count a login that waits for the outcome of another login.
+            if not len(waiters & set(self._logged_in)) <= shown <= len(waiters):
                 found.append(f"{len(waiters)} clients wait, but cl_waiting adds up to {shown}")
             return found
 
-        give_up, count = time.monotonic() + harness.WAIT_LIMIT / 2, 0
+        give_up = time.monotonic() + harness.WAIT_LIMIT * 0.75  # before a waiting client's socket times out
+        count = 0
         while count < SETTLED_CHECKS:
             found = problems()
-            # A client that has a connection here does not give it up, so an excess is final.
-            is_final = any("are in use" in each for each in found) or time.monotonic() > give_up
-            assert not (found and is_final), f"while {when}: {'; '.join(found)}"
+            assert not found or time.monotonic() < give_up, f"while {when}: {'; '.join(found)}"
             count = 0 if found else count + 1
             time.sleep(0.05)
 

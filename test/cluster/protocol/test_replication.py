@@ -93,6 +93,14 @@ def test_who_may_replicate_is_said_by_pool_hba(cluster):
         assert answer.error["C"] == "28000" and "replication connection" in answer.error["M"], answer.error
 
 
+def test_a_replication_client_waits_for_a_full_pool(cluster):
+    with Gate(cluster, num_init_children=1, max_pool=1) as gate, wire.Wire(gate.port) as second:
+        with gate.wire(replication="database"):
+            second.send(wire.start_up(user="postgres", database="postgres", replication="database"))
+            gate.log.wait_for("connection pool is full", alive=gate.process)
+        assert not second.answer().error and second.query("IDENTIFY_SYSTEM").rows
+
+
 def test_a_replication_connection_is_never_shared(cluster):
     with Gate(cluster) as gate:
         for _ in range(2):

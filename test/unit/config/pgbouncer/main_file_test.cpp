@@ -68,7 +68,7 @@ TEST_CASE("A reload is rejected if the file has lost its databases, format or au
     CHECK(reloaded(ini, plain_ini).empty());
     CHECK(reloaded(ini, "").contains("error: the file is empty, or its format has changed"));
     CHECK(reloaded(ini, std::string{plain_ini} + "auth_file = typo\n").contains("typo: error"));
-    CHECK_FALSE(with_override(ini, "auth_file", "typo"));
+    CHECK(with_override(ini, "auth_file", "typo").has_error());
     CHECK(reloaded(ini, std::string{plain_ini} + "client_tls_ssl_mode = require\n")
               .contains("error: \"client_tls_ssl_mode\" is not recognized"));
     std::filesystem::remove(users);

@@ -116,6 +116,11 @@ private:
     std::list<test_client> clients_;
 };
 
+void send_signal(const cluster_context& cluster, std::uint32_t pid, session_signal signal)
+{
+    cluster.worker().for_each_session([=](hosted_session& each) { each.signal(pid, signal); });
+}
+
 }  // namespace
 
 TEST_CASE_METHOD(control_fixture, "A cancel request needs both the process ID and its secret")
@@ -166,12 +171,12 @@ TEST_CASE("A signal affects only the session that has the process ID")
     auto& idle = fixture.log_in();
     auto& writer = fixture.begin_blocked_write();
 
-    fixture.cluster().signal_session(idle.key.pid, signal);
+    send_signal(fixture.cluster(), idle.key.pid, signal);
     fixture.settle();
     CHECK(idle.replies() == when_idle);
     CHECK(writer.replies().empty());
 
-    fixture.cluster().signal_session(writer.key.pid, signal);
+    send_signal(fixture.cluster(), writer.key.pid, signal);
     fixture.settle();
     CHECK(writer.replies() == when_writing);
     CHECK_FALSE(fixture.primary.is_blocked());
@@ -344,7 +349,7 @@ TEST_CASE_METHOD(control_fixture, "A running statement or session state binds a 
     CHECK(process.active_node == 0);
     CHECK(process.backend_pid(0) != 0);
     CHECK_FALSE(process.is_canceling);
-    cluster().signal_session(writer.key.pid, session_signal::cancel);
+    send_signal(cluster(), writer.key.pid, session_signal::cancel);
     CHECK(writer.session().as_process().value().is_canceling);
 }
 
