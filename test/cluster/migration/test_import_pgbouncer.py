@@ -55,9 +55,9 @@ def session(port: int, user: str, **changes) -> harness.Session:
 
 
 @contextlib.contextmanager
-def proxy_from_ini(cluster, ini: Path, log_name: str = "gate.log", expected: str = ""):
+def proxy_from_ini(cluster, ini: Path, log_name: str = "gate.log", expected: str = "", down: str = ""):
     """Starts pgtorii with an imported pgbouncer.ini on another port, like the trial in docs/migration.md. `expected` is
-    a part of the diagnostic that the import must print."""
+    a part of the diagnostic that the import must print, and `down` a name whose server `check` must not reach."""
     with Gate(cluster) as gate:
         gate.stop()
         done = run_import("-a", gate.directory / "pool_hba.conf", "-p", gate.directory / "pool_passwd", ini)
@@ -68,7 +68,9 @@ def proxy_from_ini(cluster, ini: Path, log_name: str = "gate.log", expected: str
                              f"rest_port = {gate.rest_port}\n")
         checked = subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True,
                                  text=True, timeout=harness.WAIT_LIMIT)
-        assert checked.returncode == 0, checked.stdout
+        errors = [line for line in checked.stdout.splitlines() if ": error: " in line]
+        assert checked.returncode == len(errors) == bool(down), checked.stdout
+        assert all(f'of database "{down}": Connection refused' in line for line in errors), checked.stdout
         gate.report = checked.stdout
         if log_name != "gate.log":
             gate.log = harness.LogFile(ini.parent / log_name)
@@ -214,8 +216,8 @@ def test_an_import_accepts_exactly_the_logins_that_pgbouncer_accepts(cluster):
         harness.wait_for_port(port)
         theirs = {each: server_identity(port, *each) for each in logins}
         harness.kill_tree(bouncer)
-        with proxy_from_ini(cluster, ini,
-                            expected="is not imported" * (auth_type == "any")) as gate:
+        with proxy_from_ini(cluster, ini, expected="is not imported" * (auth_type == "any"),
+                            down="hr" * ("\nhr =" in databases)) as gate:
             assert {each: server_identity(gate.port, *each) for each in logins} == theirs, \
                 (databases, auth_type, theirs)
         with running_from(ini):
