@@ -156,7 +156,8 @@ void checkout::follow_definition()
     }
     auto credential = old->credential;
     const auto& definition = *cluster_->settings->definition;
-    if (client_.is_logged_in && !client_.login->definition->user.empty()) {
+    // Here a pool has a credential only if its client is authenticated.
+    if ((client_.is_logged_in || old->credential) && !client_.login->definition->user.empty()) {
         // The new servers may have another password for the definition's user.
         auto own = client_.worker.login->find_for_servers(old->user, &definition);
         if (own && own->can_prove()) credential = std::move(own);

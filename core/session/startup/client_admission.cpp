@@ -182,7 +182,7 @@ bool client_login::is_permanent_limit(const protocol::pg_error& error) const
 /// already spent in the login queue.
 task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
 {
-    const auto give_up_at = worker_.loop.now() + client_.settings->failover_hold_timeout - waited;
+    auto give_up_at = worker_.loop.now() + client_.settings->failover_hold_timeout - waited;
     const bool is_unauthenticated = relays && !client_.pool->credential;
     bool needs_primary = false;
     opening last;
@@ -193,6 +193,12 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
         if (client_.is_over() || client_.is_timed_out()) {
             last.what = opening::outcome::abandoned;
             break;
+        }
+        // A PAUSE may have returned while the login waited for a pool slot or a server.
+        if (checkout_.is_blocked_by_pause()) {
+            co_await wait_while_paused();
+            give_up_at = worker_.loop.now() + client_.settings->failover_hold_timeout;
+            continue;
         }
         if (node >= 0) {
             auto new_connection = co_await checkout_.make_connection(node);

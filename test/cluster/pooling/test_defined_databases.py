@@ -223,7 +223,8 @@ def test_auth_query_runs_in_the_database_of_the_client_or_of_auth_dbname(cluster
 
 
 def test_a_user_whom_auth_query_leaves_out_is_refused_by_every_method(cluster):
-    query = f'{LOOKUP} auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolname <> \'app\'"'
+    sql = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolname <> 'app'"
+    query = f'{LOOKUP} auth_query="{sql}"'
     with start(cluster, *(on(cluster.primary, name, query) for name in ("asking", "trusting"))) as gate:
         gate.write_files({"pool_hba.conf": "host asking all all password\nhost all all all trust\n"})
         gate.reload()
@@ -416,6 +417,25 @@ def test_in_session_pooling_a_session_stays_on_the_old_server(cluster):
         gate.reload(**numbered(on(other, "shop")))
         assert gate.one(WHERE, dbname="shop") == f"{other.port} shop postgres"
         assert [session.one(WHERE) for _ in range(2)] == [before] * 2
+
+
+def test_a_login_that_waits_for_a_server_is_held_by_a_pause_and_follows_the_move(cluster):
+    passwords = "server_user/shop/app:TEXTfirst\n"
+    port = harness.hold_port()
+    with other_cluster() as other, \
+            start(cluster, f"name=shop host=127.0.0.1 port={port} user=app", passwords=passwords) as gate, \
+            wire.Wire(gate.port) as client:
+        console = Console(gate)
+        client.send(wire.start_up(user="bob", database="shop"))
+        time.sleep(0.5)  # for its first attempt
+        console.ask("PAUSE shop")
+        with Relay(port=port, target=cluster.primary.port):
+            time.sleep(1.5)  # for another one
+            assert not client.has_unread()
+            gate.write_files({"pool_passwd": passwords.replace("first", "second")})
+            gate.reload(**numbered(on(other, "shop", "user=app")))
+            console.ask("RESUME shop")
+            assert not client.answer().error and client.query(WHERE).one == f"{other.port} shop app"
 
 
 def test_a_login_waits_for_the_server_of_its_lookup(cluster):
