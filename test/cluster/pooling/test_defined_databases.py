@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import select
 import subprocess
 import time
 
@@ -60,6 +61,10 @@ def start(cluster, *definitions: str, is_managed: bool = False, passwords: str =
                 "enable_pool_hba": "on", "worker_threads": 2}
     return Gate(cluster, waits=is_managed, files={"pool_hba.conf": HBA, "pool_passwd": passwords},
                 **defaults | backends | numbered(*definitions) | settings)
+
+
+def is_silent(client: wire.Wire, seconds: float) -> bool:
+    return not select.select([client.socket], [], [], seconds)[0]
 
 
 def wait_for_no_backend(server, condition: str) -> None:
@@ -351,7 +356,7 @@ def test_a_paused_name_moves_to_a_new_server_with_its_clients(cluster):
             late.send(wire.start_up(user="bob", database="shop"))
             gate.write_files({"pool_passwd": passwords.replace("first", "second")})
             gate.reload(**numbered(on(other, "shop", "user=app", dbname="shop2")))
-            assert not client.has_unread()
+            assert is_silent(client, seconds=0.2)
             console.ask("RESUME shop")
             assert client.answer().one == f"{other.port} shop2 app"
             assert not late.answer().error and late.query(WHERE).one == f"{other.port} shop2 app"
@@ -430,8 +435,7 @@ def test_a_login_that_waits_for_a_server_is_held_by_a_pause_and_follows_the_move
         time.sleep(0.5)  # for its first attempt
         console.ask("PAUSE shop")
         with Relay(port=port, target=cluster.primary.port):
-            time.sleep(1.5)  # for another one
-            assert not client.has_unread()
+            assert is_silent(client, seconds=1.5)  # enough for another attempt
             gate.write_files({"pool_passwd": passwords.replace("first", "second")})
             gate.reload(**numbered(on(other, "shop", "user=app")))
             console.ask("RESUME shop")
