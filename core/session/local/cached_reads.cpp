@@ -278,7 +278,7 @@ cache_refusal cached_reads::begin_recording(const cacheable_read& read, std::str
                                             static_cast<std::size_t>(settings.memqcache_maxcache) +
                                                 other_reply_bytes);
     recorded_->awaited_ticket = awaited;
-    recorded_->reporter = client.cluster().causal.reporter_of(node);
+    if (node >= 0) recorded_->reporter = client.cluster().causal.reporter_of(node);
     return cache_refusal::none;
 }
 

@@ -396,11 +396,12 @@ task<bool> answer_command_query(session_state& session)
     if (error) client.refuse(*error);
     client.send_refusal();
     client.input.consume(length);
-    // An empty Query leaves the primary's implicit block open, as any other would.
+    // An empty Query leaves the primary's implicit block open, as any other would. If the version
+    // is unknown, a Sync is the safe choice, because it commits.
     auto& progress = session.work().progress;
     const auto* const primary = session.checkout.main_connection();
     progress.hides_empty_query = !error && primary && primary->ledger.awaits_sync() &&
-                                 keeps_implicit_block(*primary) &&
+                                 primary->major_version != 0 && keeps_implicit_block(*primary) &&
                                  !progress.is_between_transactions(session.transaction.status());
     protocol::message_buffer end;
     client.input.prepend((progress.hides_empty_query ? end.query("") : end.sync()).bytes());

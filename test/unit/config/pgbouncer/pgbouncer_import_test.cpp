@@ -292,7 +292,7 @@ TEST_CASE("An error in the generated files fails the import, and names the line 
     CHECK(has(errors_of_ini(ini_with("a =\npgbouncer =\n")), "b.ini:3: error: database name"));
     CHECK(has(errors_of_ini(ini_with("a =\n", "auth_type = ldap\n")), "b.ini:5: error: "));
     CHECK(has(errors_of_ini(ini_with("a =\n", "auth_type = hba\nauth_hba_file = hba\n"),
-                            {{"/etc/hba", "local all all trust\nlocal all all md5 nosuch=1\n"}}),
+                            {{"/etc/hba", "local all all trust\nlocal all all ldap nosuch=1\n"}}),
               "/etc/hba:2: error: unknown option"));
     CHECK(has(errors_of_ini(ini_with("a = user=u password=" + std::string(5000, 'x') + "\n")),
               "cannot be written to pool_passwd"));
