@@ -7,7 +7,7 @@ import time
 
 import harness
 import wire
-from gate import Gate
+from gate import NEVER, Gate
 from relay import Relay
 from test_causal import paused
 from test_pipelines import MODES
@@ -72,7 +72,8 @@ def test_begin_reaches_a_standby_together_with_the_first_read(cluster):
     in_transaction = f"SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND query = '{read}'"
     for mode, is_batch in itertools.product(MODES, (True, False)):
         with Recorder(cluster.standbys[0].port) as standby, \
-                client_of(cluster, pool_mode=mode, backend_port1=standby.port) as client:
+                client_of(cluster, pool_mode=mode, backend_port1=standby.port,
+                          limits={"deferred_begin": NEVER, "deferred_read": NEVER}) as client:
             def begin(sql):
                 if is_batch:
                     return client.ask(batch("BEGIN READ ONLY", sql))
