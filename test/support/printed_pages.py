@@ -274,10 +274,11 @@ def test_routing(cluster):
 
 
 def test_operating(cluster):
-    commands, show, user, requests, scrape_config, session, *_, console, pools, muted = blocks_of(
+    commands, show, user, requests, scrape_config, session, *_, console, pools, by_socket, muted = blocks_of(
         ROOT / "docs/operating.md")
     machine = AdminHost(cluster, "enable_pool_hba = on")
     machine.write("pcp.conf", "")
+    by_socket = by_socket.replace("/tmp", "/var/run/postgresql")
     machine.run_block(console)
     machine.run_block(muted)
     machine.write("prometheus.yml", scrape_config + "\n")
@@ -290,8 +291,9 @@ def test_operating(cluster):
         assert "LOG:  DB node id: 1" in output and "DETAIL:  route: a read that may be balanced" in output, output
         for request in requests.splitlines():
             assert machine.run(f"{request} -sSf").startswith(("{", "[")), request
-        machine.run("cat >> pgpool.conf && pgtorii reload", console + "\n")
+        machine.run("cat >> pgpool.conf && pgtorii reload", console + "\nconsole_socket_login = on\n")
         assert "cl_active" in machine.run(pools)
+        assert "cl_active" in machine.run(by_socket, "SHOW POOLS;\n")
 
 
 def test_load_balancers(cluster):
@@ -338,7 +340,7 @@ def test_performance(cluster):
 
 def test_pcp(cluster):
     machine = AdminHost(cluster, "health_check_period = 1", f"backend_application_name1 = '{cluster.standbys[0].name}'")
-    *_, inspect, form, passwords, _, _, _ = blocks_of(ROOT / "docs/operating.md")
+    *_, inspect, form, passwords, _, _, _, _ = blocks_of(ROOT / "docs/operating.md")
     assert form == "host:port:user:password"
     for command in passwords.splitlines():
         machine.run(command, "wonderland\nwonderland\n")
@@ -478,7 +480,8 @@ def test_failover_and_maintenance(cluster):
     """This test must come last, because it changes the primary."""
     (superuser, rehearse, automatic, synchronous, resolve, history, promote,
      script) = blocks_of(ROOT / "docs/failover.md")
-    switchover, restart, detach, pause, _, added, drop_slot, upgrade = blocks_of(ROOT / "docs/maintenance.md")
+    # test_shared_port.py runs the commands of the last block.
+    switchover, restart, detach, pause, _, added, drop_slot, upgrade, _ = blocks_of(ROOT / "docs/maintenance.md")
     machine = AdminHost(cluster, automatic)
     for settings in (synchronous, resolve, script, restart, added):
         machine.run_block(settings)
