@@ -57,11 +57,11 @@ class Meter(Relay):
     @contextlib.contextmanager
     def counting(self):
         """Yields a Cost. Its counters grow during the block, and its statements are filled in at the end."""
-        self._wait_for_quiet()
+        self.wait_for_quiet()
         marks = [log.mark() for log in self._logs]
         cost = self._cost = Cost()
         yield cost
-        self._wait_for_quiet()
+        self.wait_for_quiet()
         self._cost = Cost()
         cost.statements = [
             each.text for log, mark in zip(self._logs, marks) for each in server_log.entries(log.since(mark))
@@ -72,7 +72,7 @@ class Meter(Relay):
         background catalog lookup can be late."""
         for _ in range(2):
             work()
-            self._wait_for_quiet()
+            self.wait_for_quiet()
         costs = []
         for _ in range(2):
             with self.counting() as cost:
@@ -88,7 +88,7 @@ class Meter(Relay):
         parts = {part.strip() for part in _REST_OF_NAME.sub("", text).split(";")}
         return text not in self._client_sql and not parts <= self._client_sql
 
-    def _wait_for_quiet(self) -> None:
+    def wait_for_quiet(self) -> None:
         harness.wait_until(lambda: time.monotonic() - self._last_request > QUIET_SECONDS,
                            "pgtorii sends no more requests")
 

@@ -57,6 +57,12 @@ def warm_client(stage: Stage, **startup) -> wire.Wire:
     return client
 
 
+def metric_by_purpose(stage: Stage, name: str) -> dict[str, float]:
+    with urllib.request.urlopen(f"http://127.0.0.1:{stage.gate.rest_port}/metrics") as answer:
+        found = re.findall(rf'^{name}{{purpose="(\w+)"}} (\S+)$', answer.read().decode(), re.MULTILINE)
+    return {purpose: float(value) for purpose, value in found}
+
+
 # The steady state ----------------------------------------------------------------------------------------------------
 
 def check_no_overhead(stage: Stage, definitions: str, *requests: str | tuple) -> None:
@@ -484,24 +490,35 @@ def test_the_periodic_check_does_not_read_unused_objects(cluster):
 
 
 def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(cluster):
+    """The catalog expires two intervals after a check, and a lookup then needs its own connection. So each pause counts
+    from the last check, and the interval exceeds the time for which a check waits for a login."""
     def run_case(stage, read):
-        def read_slowly():
-            time.sleep(0.25)
+        def check_count() -> float:
+            return metric_by_purpose(stage, "pgtorii_internal_queries_total")["catalog_check"]
+
+        def read_after_interval(checked_at: float) -> float:
+            """Returns the time at which the read's check has ended. None is due if the previous one began late."""
+            time.sleep(max(0.0, checked_at + 1.01 - time.monotonic()))
+            before = check_count()
             meter.run(client, ON_PRIMARY + read)
+            give_up = time.monotonic() + 3
+            harness.wait_until(lambda: check_count() > before or time.monotonic() > give_up, "the check has ended")
+            return time.monotonic()
 
         stage.define(COUNTER_TABLE)
         meter = Meter(stage)
         client = stage.client(user="app")
-        meter.run(client, READ)
-        read_slowly()
+        meter.run(client, READ, ON_PRIMARY + read)
+        last_check = read_after_interval(time.monotonic())
+        meter.wait_for_quiet()
         cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'app'")
         with meter.counting() as cost:
             for _ in range(6):
-                read_slowly()
+                last_check = read_after_interval(last_check)
         assert cost.statements and cost.connections <= 1, cost
 
     play(cluster, run_case, TRANSACTIONS, {"a quick read": (READ,), "a slow read": (READ + ", pg_sleep(0.1)",)},
-         catalog_check_interval="200ms")
+         catalog_check_interval="1s", rest_open_metrics="on")
 
 
 def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
@@ -527,21 +544,16 @@ def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
 
 def test_metrics_count_internal_queries_by_purpose(cluster):
     def run_case(stage):
-        def metric_by_purpose(name: str) -> dict[str, float]:
-            with urllib.request.urlopen(f"http://127.0.0.1:{stage.gate.rest_port}/metrics") as answer:
-                found = re.findall(rf'^{name}{{purpose="(\w+)"}} (\S+)$', answer.read().decode(), re.MULTILINE)
-            return {purpose: float(value) for purpose, value in found}
-
         def counts_every_purpose(name: str) -> bool:
             for client in clients:
                 run(client, READ, DYNAMIC_CALL)
-            return purposes <= {purpose for purpose, value in metric_by_purpose(name).items() if value > 0}
+            return purposes <= {purpose for purpose, value in metric_by_purpose(stage, name).items() if value > 0}
 
         stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION)
         clients = [stage.client(), stage.client()]
         run(clients[0], "SET work_mem = '5MB'")
         for name in ("pgtorii_internal_queries_total", "pgtorii_internal_query_seconds_total"):
-            assert purposes <= set(metric_by_purpose(name)), f"{name}: {metric_by_purpose(name)}"
+            assert purposes <= set(metric_by_purpose(stage, name)), f"{name}: {metric_by_purpose(stage, name)}"
             harness.wait_until(lambda metric=name: counts_every_purpose(metric), f"{name} has grown for each purpose")
 
     purposes = {"catalog_lookup", "catalog_check", "state_check", "session_setup"}
