@@ -87,7 +87,7 @@ runtime::task<request_outcome> refuse_after_routing_wait(session_state& session,
 
 /// Waits briefly until the standby `to` has all that the session may have read on `from`. Returns
 /// false if it has not.
-runtime::task<bool> catch_up(client& client, int to, int from);
+runtime::task<bool> catch_up(session_state& session, int to, int from);
 
 // Releases the server connections that a session no longer needs or should leave.
 

@@ -107,8 +107,9 @@ int choose_destination(session_state& session, int assigned)
 /// Returns true once `to` has replayed the LSN of the primary or of `from`, sampled after the
 /// session's last read. The session must pause for that: under constant writes, each further read
 /// could see something newer.
-task<bool> wait_until_caught_up(client& client, int to, int from, clock::duration limit)
+task<bool> wait_until_caught_up(session_state& session, int to, int from, clock::duration limit)
 {
+    auto& client = session.client;
     auto& cluster = client.cluster();
     const auto epoch = cluster.balance_epoch();
     const auto until = cluster.loop.now() + limit;
@@ -121,9 +122,12 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
         if (cluster.balance_epoch() != epoch) break;
         cluster.add_causal_waiter(client.id);
         const auto old = cluster.causal.progress_of(from);
-        if (seen_lsn == 0 && old.sampled >= ticket && has_read_there) seen_lsn = old.lsn;
+        if (seen_lsn == 0 && old.sampled >= ticket && has_read_there &&
+            !is_on_other_server(session, from))
+            seen_lsn = old.lsn;
         const auto next = cluster.causal.progress_of(to);
-        if (next.replayed >= ticket || (seen_lsn != 0 && next.lsn >= seen_lsn)) co_return true;
+        if (next.replayed >= ticket || (seen_lsn != 0 && next.lsn >= seen_lsn))
+            co_return !is_on_other_server(session, to);
         if (cluster.loop.now() >= until || is_far_behind(cluster, to, from)) break;
     } while (co_await client.wait_for_event(event_causal, until - cluster.loop.now()));
     co_return false;
@@ -166,7 +170,7 @@ task<> review_balanced_node(session_state& session)
     // The replay LSN behind a reader endpoint is never known.
     if (to != cluster.view->primary && !is_reader_endpoint(*cluster.view, to)) {
         const auto limit = review.has_failed_wait() ? move_wait_max : first_move_wait;
-        if (!co_await wait_until_caught_up(client, to, from, limit))
+        if (!co_await wait_until_caught_up(session, to, from, limit))
             co_return review.back_off(epoch, cluster.loop.now());
     }
     move_session(session, to);
@@ -242,9 +246,9 @@ task<request_outcome> refuse_after_routing_wait(session_state& session,
     co_return refuse_request(session, framing);
 }
 
-task<bool> catch_up(client& client, int to, int from)
+task<bool> catch_up(session_state& session, int to, int from)
 {
-    return wait_until_caught_up(client, to, from, first_move_wait);
+    return wait_until_caught_up(session, to, from, first_move_wait);
 }
 
 }  // namespace pgtorii::core

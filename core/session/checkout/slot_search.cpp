@@ -74,7 +74,7 @@ task<bool> take_unused_slot(session_state& session, request_route& route, std::v
     std::vector<int> current_nodes;
     for (const int node : nodes) {
         if (needs_proof && node != chosen) {
-            const bool has_caught_up = co_await catch_up(client, node, chosen);
+            const bool has_caught_up = co_await catch_up(session, node, chosen);
             if (!has_caught_up) continue;
         }
         current_nodes.push_back(node);

@@ -137,13 +137,6 @@ void choose_balanced_node(session_state& session)
     if (least_delayed >= 0) use_substitute(session, least_delayed);
 }
 
-/// Returns true if the session's connection to a node reaches a server that is not sampled.
-bool is_on_other_server(session_state& session, int node)
-{
-    const auto* const held = session.checkout.connection_to(node);
-    return held && !session.cluster().is_position_known(*held);
-}
-
 bool has_replay_lsn(session_state& session, const ha::node_view& node)
 {
     return node.is_valid() && !node.may_be_several && node.replay_lsn != 0 &&
@@ -240,6 +233,12 @@ void use_substitute(session_state& session, int node)
     session.checkout.balanced_node = node;
     session.checkout.balance_review.postpone(session.cluster().balance_epoch(),
                                              session.now() + std::chrono::seconds{1});
+}
+
+bool is_on_other_server(session_state& session, int node)
+{
+    const auto* const held = session.checkout.connection_to(node);
+    return held && !session.cluster().is_position_known(*held);
 }
 
 bool has_needed_commits(session_state& session, int node)

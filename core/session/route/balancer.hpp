@@ -28,6 +28,8 @@ inline bool must_review_node(session_state& session)
     const auto& facts = session.work().request.facts;
     return !session.transaction.is_open() && facts && !routing::writes_rows(facts->first());
 }
+/// Returns true if the session's connection to a node reaches a server that is not sampled.
+bool is_on_other_server(session_state& session, int node);
 /// Returns true if a node has replayed the commits that the request must see. A connection that the
 /// session gets later has yet to pass cluster_context::is_position_known().
 bool has_needed_commits(session_state& session, int node);

@@ -6,6 +6,7 @@ import time
 import harness
 import wire
 from gate import Gate
+from relay import Relay
 from test_atomicity import meanwhile
 from test_causal import paused
 
@@ -119,6 +120,26 @@ def test_a_move_covers_what_the_primary_has_served_for_a_lagging_standby(cluster
             while time.monotonic() < until:
                 assert readers.nodes() == [0, 0]
         readers.wait_for([2, 2])
+
+
+def test_a_move_does_not_rely_on_the_position_of_another_server_behind_the_same_address(cluster):
+    """The session reaches the current standby through node 1, where the checks then find the late one."""
+    current, late = cluster.standbys
+    with Relay(target=current.port) as balancer, \
+            Readers(cluster, 1, weights=(0, 1, 0), backend_port1=balancer.port) as readers:
+        assert readers.nodes() == [1]
+        balancer.target = late.port
+        current.terminate("SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend'"
+                          " AND application_name <> 'reader' AND pid <> pg_backend_pid()")
+        with paused(late):
+            before = cluster.primary.one("TABLE clock")
+            cluster.primary.run(TICK)
+            harness.wait_until(lambda: readers.nodes() and readers.seen[0] > before, "the session has seen the write")
+            readers.gate.reload(backend_weight1=0, backend_weight2=1)
+            until = time.monotonic() + 5  # pgtorii moves sessions to another server within three seconds
+            while time.monotonic() < until:
+                assert readers.nodes() == [1]
+        readers.wait_for([2])
 
 
 def test_a_session_that_never_pauses_moves_under_constant_writes(cluster):
