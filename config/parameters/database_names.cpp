@@ -158,6 +158,7 @@ bool is_database_allowed(const settings& values, std::string_view name)
 {
     if (values.definition ? !values.definition->is_fallback() : has_only_definitions(values))
         return values.definition != nullptr;
+    if (values.definition && name == database_definition::fallback_name) return false;
     const auto& allowed = values.allowed_database_list;
     return (allowed.empty() || is_listed(allowed, name)) &&
            !is_listed(values.denied_database_list, name);

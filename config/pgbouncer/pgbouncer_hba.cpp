@@ -66,7 +66,8 @@ bool is_plain_network(const std::string& field, const std::string& next)
 {
     const auto slash = field.find('/');
     const auto address = ip_address::parse(field.substr(0, slash));
-    if (!address) return false;
+    // PgBouncer never matches an IPv4 client against an IPv4-mapped address.
+    if (!address || (address->is_ipv4() && field.contains(':'))) return false;
     const auto bytes = address->bytes();
     const auto mask = ip_address::parse(next);
     const auto bits =

@@ -199,12 +199,13 @@ def test_an_import_accepts_exactly_the_logins_that_pgbouncer_accepts(cluster):
     address = f"host=127.0.0.1 port={cluster.primary.port}"
     as_bob = f"user=bob password='{PASSWORDS['bob']}'"
     lines = (f"shop = {address} dbname=shop_v2\nforced = {address} dbname=shop {as_bob}\n",
-             f"shop = {address}\nhr = host=127.0.0.1 port={harness.hold_port()}\n* = {address} {as_bob}\n")
-    logins = [(user, password, database) for database in ("shop", "shop_v2", "hr", "forced", "postgres")
+             f"shop = {address}\nhr = host=127.0.0.1 port={harness.hold_port()}\n* = {address} {as_bob}\n",
+             f"* = {address} dbname=shop\n")
+    logins = [(user, password, database) for database in ("shop", "shop_v2", "hr", "forced", "postgres", "*")
               for user, password in (("postgres", "listed"), ("postgres", "wrong"), ("alice", PASSWORDS["alice"]),
                                      ("bob", PASSWORDS["bob"]), ("/b", "listed"))]
     for databases, auth_type in (*((lines[0], each) for each in ("trust", "md5", "plain", "any", "hba")),
-                                 (lines[1], "trust")):
+                                 (lines[1], "trust"), (lines[2], "trust")):
         directory, port = harness.make_directory(), harness.hold_port()
         (directory / "users").write_text('"postgres" "listed"\n"/b" "listed"\n')
         (directory / "hba").write_text("host shop all 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 password\n")
@@ -223,6 +224,17 @@ def test_an_import_accepts_exactly_the_logins_that_pgbouncer_accepts(cluster):
         with running_from(ini):
             assert {each: server_identity(port, *each) for each in logins} == theirs, (databases, auth_type, theirs)
         assert any(theirs.values()) and not all(theirs.values()), theirs
+
+
+def test_an_ipv4_mapped_address_admits_no_ipv4_client(cluster):
+    directory, port = harness.make_directory(), harness.hold_port()
+    (directory / "userlist.txt").write_text('"postgres" "listed"\n')
+    (directory / "hba").write_text("host shop all ::ffff:127.0.0.1/128 trust\nhost postgres all 127.0.0.1/32 trust\n")
+    ini = write_ini(directory, port, f"* = host=127.0.0.1 port={cluster.primary.port}",
+                    "auth_type = hba\nauth_hba_file = hba\n")
+    with running_from(ini):
+        assert server_identity(port, "postgres", "", "postgres") == "postgres@postgres"
+        assert server_identity(port, "postgres", "", "shop") is None
 
 
 def test_import_errors_are_reported():
