@@ -66,7 +66,7 @@ session_wait wait_of(const session_state& session, session_activity activity)
 {
     const auto& client = session.client;
     if (session.checkout.waits_since()) return session_wait::pool;
-    if (session.checkout.paused_since() != clock::time_point{}) return session_wait::pause;
+    if (session.checkout.held_since() != clock::time_point{}) return session_wait::pause;
     const bool has_request = activity == session_activity::serving && !client.is_replication &&
                              client.output.is_empty() && !client.input.is_empty();
     return has_request && !session.transaction.is_in_request() && !client.wants_console()
@@ -439,9 +439,9 @@ session_facts facts_of(const session_state& session)
     if (session.checkout.sequences.has_reservation())
         session.cluster().idle.list_kept(*session.client.pool, session.client.identity(),
                                          facts.links);
-    const bool is_held = session.checkout.paused_since() != clock::time_point{};
+    const bool is_held = session.checkout.held_since() != clock::time_point{};
     if (const auto* const waits = session.checkout.waits_since(); waits || is_held) {
-        const auto since = is_held ? session.checkout.paused_since() : *waits;
+        const auto since = is_held ? session.checkout.held_since() : *waits;
         facts.turn_wait =
             std::chrono::duration_cast<std::chrono::microseconds>(session.now() - since);
     }

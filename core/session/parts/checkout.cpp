@@ -526,10 +526,10 @@ bool checkout::is_paused() const
 
 task<> checkout::wait_for_resume()
 {
-    rare().paused_since = cluster_->loop.now();
+    begin_hold(cluster_->loop.now());
     co_await client_.wait_until([this] { return !is_blocked_by_pause(); },
                                 {.ends_at = interruption::cancel, .watches_view = true});
-    rare().paused_since = {};
+    end_hold();
     follow_definition();
 }
 

@@ -307,11 +307,11 @@ public:
         return cluster_->paused && connections.empty() && is_paused();
     }
     runtime::task<> wait_for_resume();
-    /// Returns when PAUSE began to block the session, or the clock's epoch.
-    clock::time_point paused_since() const
-    {
-        return rare_ ? rare_->paused_since : clock::time_point{};
-    }
+    /// Returns when the session began to wait for RESUME or for another client's login, or else the
+    /// clock's epoch.
+    clock::time_point held_since() const { return rare_ ? rare_->held_since : clock::time_point{}; }
+    void begin_hold(clock::time_point now) { rare().held_since = now; }
+    void end_hold() { rare().held_since = {}; }
 
     /// Returns true if clients wait, and the session's pool slot of the primary might serve one.
     bool is_slot_contended() const { return link_pool::has_waiters(*client_.pool); }
@@ -333,7 +333,7 @@ private:
         std::uint64_t avoided_epoch = 0;  // the version of the cluster state that `avoided` is for
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;
         clock::time_point wait_notice_at{};  // the last notice that the pool is exhausted
-        clock::time_point paused_since{};
+        clock::time_point held_since{};
     };
     rare_state& rare()
     {

@@ -359,7 +359,10 @@ task<std::optional<opening>> client_login::log_in_at_server(login_need need, boo
                             worker.loop.post([&worker, id] { worker.wake(id, event_login); });
                         });
         while (queued_->current() == login_queue::state::waiting) {
-            if (!co_await wait_for_login_step()) break;
+            checkout_.begin_hold(arrived);
+            const bool may_go_on = co_await wait_for_login_step();
+            checkout_.end_hold();
+            if (!may_go_on) break;
         }
         if (const auto rejection = queued_->rejection()) co_return *rejection;
     }

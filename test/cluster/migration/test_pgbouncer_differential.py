@@ -111,7 +111,6 @@ class Load:
     def __init__(self, file: RandomFile, port: int, turnstile: Turnstile):
         self._file, self._port, self._turnstile = file, port, turnstile
         self._origins: list[tuple[Client, tuple]] = []
-        self._logged_in: list[Client] = []
         self._served: list[Client] = []
         self._failures: list[str] = []
         self._may_go_on = threading.Event()
@@ -163,7 +162,6 @@ class Load:
         try:
             with wire.Wire(self._port) as own:
                 own.log_in(user=client.user, database=client.name)
-                self._logged_in.append(client)
                 ask(read)
                 ask(self._turnstile.statement(client))
                 if writes:
@@ -185,8 +183,7 @@ class Load:
             assert not (excesses := self._file.excesses(holders)), f"while {when}: {'; '.join(excesses)}"
             found = self._file.needless_waits(holders, waiters)
             shown = sum(int(row[3]) for row in console.query("SHOW POOLS").rows)
-            # pgtorii does not count a login that waits for the outcome of another login.
-            if not len(waiters & set(self._logged_in)) <= shown <= len(waiters):
+            if shown != len(waiters):
                 found.append(f"{len(waiters)} clients wait, but cl_waiting adds up to {shown}")
             return found
 
