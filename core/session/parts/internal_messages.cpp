@@ -32,6 +32,7 @@ internal_messages& internal_messages::query(std::string_view sql)
 internal_messages& internal_messages::parse(std::string_view name, std::string_view sql,
                                             std::span<const std::uint32_t> types, std::uint32_t tag)
 {
+    has_parse_ = true;
     out_.parse(name, sql, types);
     return expect(expected_kind::parse, tag);
 }
@@ -74,6 +75,12 @@ internal_messages& internal_messages::close_portal(std::string_view name)
 
 internal_messages& internal_messages::sync()
 {
+    // If a Query has left an implicit block open, the server would report that it is idle, but roll
+    // the block back later, unless a Parse precedes.
+    if (!has_parse_ && consumer_ != consumer::client && server_.status == 'T' &&
+        server_.major_version != 0 && keeps_implicit_block(server_))
+        only_parse("");
+    has_parse_ = false;
     out_.sync();
     return expect(expected_kind::sync);
 }

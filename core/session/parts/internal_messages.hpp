@@ -69,6 +69,7 @@ private:
     protocol::message_buffer& out_;
     server_connection& server_;
     consumer consumer_;
+    bool has_parse_ = false;  // since the last Sync
 };
 
 /// Returns true if an Execute without a Sync leaves a transaction block that the next Query does

@@ -376,3 +376,31 @@ def test_a_sync_commits_a_pipeline_that_a_query_has_left_open(cluster):
          {"Query": (show, wire.SYNC), "command": (wire.query("SHOW POOL_VERSION"), wire.SYNC),
           "FunctionCall": (wire.function_call(3062, "text"), wire.SYNC),
           "Close": (show, wire.close_statement("none") + wire.SYNC)})
+
+
+def test_an_internal_sync_loses_no_write_of_a_pipeline_that_a_query_has_left_open(cluster):
+    """The other client leaves statements that pgtorii must replace or hide, for which it sends a Sync."""
+    def run_case(stage: Stage, request: bytes) -> None:
+        stage.define("CREATE TABLE kept (i serial); CREATE TABLE fresh (i int)")
+        other, client = stage.client(), stage.client()
+        run(client, wire.parse("SELECT i FROM kept", "known") + wire.SYNC, "PREPARE own AS SELECT 1")
+        run(other, "DISCARD ALL", "SELECT nextval('kept_i_seq')", "PREPARE alien AS SELECT 1")
+        run(client, wire.parse("INSERT INTO kept VALUES (1)") + wire.bind() + wire.execute() + wire.query("SHOW port"))
+        answer = client.ask(request)
+        assert not answer.error, answer
+        assert stage.oracle("SELECT count(*) FROM kept") == ("1" if answer.status == "I" else "0"), answer
+        answer = client.ask(wire.SYNC)
+        assert (answer.error, answer.status) == (None, "I"), answer
+        assert stage.oracle("SELECT count(*) FROM kept") == "1"
+        expect(other, ON_PRIMARY + "SELECT count(*) FROM kept", "1")
+
+    play(cluster, run_case, {"one connection": ONE_CONNECTION}, {
+        "a new table": (wire.query("SELECT * FROM fresh"),),
+        "EXECUTE": (wire.query("EXECUTE own"),),
+        "PREPARE": (wire.query("PREPARE alien AS SELECT 2"),),
+        "nextval": (wire.query("SELECT nextval('kept_i_seq')"),),
+        "dynamic SQL": (wire.query("DO $$BEGIN EXECUTE 'SELECT ' || 1; END$$"),),
+        "DDL": (wire.query("COMMENT ON TABLE kept IS ''"),),
+        "SET": (wire.query("SET work_mem = '5MB'"),),
+        "pg_prepared_statements": (wire.query("SELECT * FROM pg_prepared_statements"),),
+        "Bind": (wire.bind(statement="known") + wire.execute() + wire.SYNC,)})
