@@ -207,7 +207,7 @@ std::optional<std::vector<connection_option>> parse_connection_string(std::strin
 userlist read_userlist(const std::string& name, std::string_view text)
 {
     constexpr std::size_t user_bytes_max = 127;
-    constexpr std::size_t secret_bytes_max = 2'000;  // a pool_passwd line is limited to 4 KiB
+    constexpr std::size_t secret_bytes_max = 2'047;  // as in PgBouncer
     userlist parsed;
     file_text lines(text);
     std::size_t number = 0;

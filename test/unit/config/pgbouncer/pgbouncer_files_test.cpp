@@ -104,6 +104,12 @@ TEST_CASE("Secrets of userlist.txt become those of pool_passwd")
         CHECK(to_text(each).find("alice") == std::string::npos);
 }
 
+TEST_CASE("A password in userlist.txt may be as long as in PgBouncer")
+{
+    CHECK(read_userlist("u", "\"a\" \"" + std::string(2'047, 'x') + "\"\n").entries.size() == 1);
+    CHECK(read_userlist("u", "\"a\" \"" + std::string(2'048, 'x') + "\"\n").entries.empty());
+}
+
 TEST_CASE("The parsers of PgBouncer's files survive random bytes")
 {
     std::mt19937 random(7);
