@@ -34,6 +34,7 @@ constexpr std::array method_words{
     std::pair{std::string_view{"cert"}, hba_method::cert},
     std::pair{std::string_view{"pam"}, hba_method::pam},
     std::pair{std::string_view{"ldap"}, hba_method::ldap},
+    std::pair{std::string_view{"peer"}, hba_method::peer},
 };
 
 template <class Words, class Value>
@@ -103,8 +104,11 @@ public:
         if (!find_word(method_words, method.text, made.method))
             refuse(fmt::format("invalid authentication method {}", shown_word(method.text)),
                    advice_on_word(method_words, method.text,
-                                  "Write trust, reject, md5, scram-sha-256, password, cert, pam or "
-                                  "ldap."));
+                                  "Write trust, reject, md5, scram-sha-256, password, cert, pam, "
+                                  "ldap or peer."));
+        if (made.method == hba_method::peer && made.kind != hba_kind::local)
+            refuse("peer authentication is only supported in local records",
+                   "Write trust, reject, md5, scram-sha-256, password, cert, pam or ldap.");
         if (made.method == hba_method::cert) made.certificate = client_certificate::verify_full;
         if (made.method == hba_method::ldap) made.ldap = std::make_shared<ldap_options>();
         options(made);

@@ -39,6 +39,7 @@ enum class hba_method : std::uint8_t {
     cert,
     pam,
     ldap,
+    peer,
 };
 
 std::string_view word_of(hba_method method);
@@ -88,7 +89,7 @@ struct hba_record {
     hba_address address;
     hba_method method = hba_method::reject;
 
-    std::string map;  ///< Of cert, in pool_ident.conf; empty: the names must be equal.
+    std::string map;  ///< Of cert and peer, in pool_ident.conf; empty: the names must be equal.
     client_certificate certificate = client_certificate::not_demanded;
     certificate_name name_in_certificate = certificate_name::common_name;
     std::string pam_service = "pgpool";

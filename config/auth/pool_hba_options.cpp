@@ -95,7 +95,7 @@ std::optional<problem> set_certificate_name(hba_record& record, std::string_view
 constexpr unsigned of_ldap = bit(hba_method::ldap);
 
 constexpr option_row option_rows[] = {
-    {"map", bit(hba_method::cert), elsewhere::error,
+    {"map", bit(hba_method::cert) | bit(hba_method::peer), elsewhere::error,
      [](hba_record& record, std::string_view value) -> std::optional<problem> {
          record.map = value;
          return std::nullopt;

@@ -179,7 +179,7 @@ private:
 
     static bool needs_no_password(std::string_view method)
     {
-        return method == "trust" || method == "cert";
+        return method == "trust" || method == "cert" || method == "peer";
     }
 
     /// The databases in which a method must be restricted to the users in auth_file.
@@ -280,9 +280,9 @@ private:
         if (fields[0] == "hostnossl" && requires_tls_)
             return fmt::format("# TLS is required: {}", line);
         if (fields[0] == "host" && requires_tls_) fields[0] = "hostssl";
-        if (fields[at] == "peer") {
+        if (fields[at] == "peer" && fields[0] != "local") {
             conversion_.warn(place,
-                             "peer authentication is not supported: these clients are refused",
+                             "peer authentication needs a Unix socket: these clients are refused",
                              "To authenticate them by password, write md5.");
             return rejecting_record(fields, at) + "  # was: peer";
         }

@@ -270,12 +270,27 @@ private:
             if (const auto path = path_of("auth_ident_file"); !path.empty() && options_.is_direct) {
                 auto ident = load_ident_maps(path, source_);
                 conversion_.take(std::move(ident.diagnostics));
-                access->maps = std::move(ident.maps);
+                access->maps = literal_maps(ident.maps);
                 access->files.push_back(path);
             }
         }
         access->process_user = conversion_.value("user");
         if (!has_errors()) output.access = std::move(access);
+    }
+
+    /// PgBouncer reads regular expressions and +role as plain names, so they admit no client there.
+    ident_maps literal_maps(const ident_maps& maps)
+    {
+        auto entries = maps.entries();
+        const auto is_pattern = [](const ident_maps::entry& each) {
+            return each.expression || each.user.expression ||
+                   each.user.what == auth_name::kind::member;
+        };
+        if (std::erase_if(entries, is_pattern) > 0)
+            conversion_.warn(conversion_.place_of("auth_ident_file"),
+                             "lines of auth_ident_file with a regular expression or +role are "
+                             "ignored: PgBouncer does not support them");
+        return ident_maps{std::move(entries)};
     }
 
     load_outcome load_conf()

@@ -6,7 +6,9 @@
 #include <memory>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <pwd.h>
 #include <sys/socket.h>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -69,6 +71,16 @@ std::string peer_name_of(const config::ip_address& address)
         if (is_address(*each, wanted)) return name;
     }
     return {};
+}
+
+std::string account_name_of(uid_t id)
+{
+    std::vector<char> texts(16 << 10);
+    passwd entry{};
+    passwd* found = nullptr;
+    const bool is_found =
+        ::getpwuid_r(id, &entry, texts.data(), texts.size(), &found) == 0 && found;
+    return is_found ? found->pw_name : "";
 }
 
 }  // namespace pgtorii::core

@@ -3,6 +3,7 @@
 #include "config/auth/ip_address.hpp"
 
 #include <string>
+#include <sys/types.h>
 
 namespace pgtorii::core {
 
@@ -13,5 +14,9 @@ std::string host_name_of(const config::ip_address& address);
 /// The name of an address, if it leads back to it; else empty. Asks the resolver twice and may take
 /// long: not for a worker. Source: PostgreSQL, auth-pg-hba-conf (host names).
 std::string peer_name_of(const config::ip_address& address);
+
+/// Returns the name of an operating system user, or an empty string if it has none. May ask a
+/// directory and take long: not for a worker.
+std::string account_name_of(uid_t id);
 
 }  // namespace pgtorii::core

@@ -67,6 +67,22 @@ std::optional<std::string> end_point_of(const runtime::transport& client)
     return std::string{protocol::as_text(hash)};
 }
 
+/// Returns the operating system user of a client on a Unix socket, and nullopt for other clients.
+std::optional<uid_t> socket_user_of(const client& who)
+{
+    // A client that a local proxy has passed on has an address, but the proxy's credentials.
+    if (config::ip_address::parse(who.peer_host)) return std::nullopt;
+    const auto get_option = [&who](int name, auto& value) {
+        socklen_t length = sizeof value;
+        return ::getsockopt(who.socket.fd(), SOL_SOCKET, name, &value, &length) == 0;
+    };
+    int domain = 0;
+    ucred peer{};
+    if (!get_option(SO_DOMAIN, domain) || domain != AF_UNIX || !get_option(SO_PEERCRED, peer))
+        return std::nullopt;
+    return peer.uid;
+}
+
 /// What PAM or a directory says of a password. `host`: the client's address, or "[local]".
 password_verdict ask_elsewhere(const config::hba_record& record, std::string_view user,
                                std::string_view password, std::string_view host)
@@ -406,6 +422,25 @@ task<bool> client_login::check_certificate(const login_rules& rules,
     co_return false;
 }
 
+/// Returns true if the client's operating system user may log in as its database user.
+task<bool> client_login::check_peer(const login_rules& rules, const config::hba_record& record,
+                                    const std::vector<std::string>& roles)
+{
+    const auto id = socket_user_of(client_);
+    const auto look_up = [id] { return id ? account_name_of(*id) : std::string{}; };
+    const auto name = co_await run_on_side_thread(worker_.services.names, look_up);
+    if (!name) co_return false;
+    const auto is_in_role = [&roles](std::string_view role) -> std::optional<bool> {
+        return std::ranges::contains(roles, role);
+    };
+    if (rules.maps.allows(record.map, *name, client_.user(), is_in_role)) co_return true;
+    co_await refuse_login(protocol::authentication_failed("Peer", client_.user()),
+                          name->empty()
+                              ? "the operating system user is unknown"
+                              : fmt::format("the operating system user is \"{}\"", *name));
+    co_return false;
+}
+
 /// pool_hba.conf decides, before any server hears of the client.
 task<bool> client_login::authenticate_by_hba(const protocol::startup_result& asked)
 {
@@ -417,6 +452,8 @@ task<bool> client_login::authenticate_by_hba(const protocol::startup_result& ask
     const auto& roles = facts ? facts->roles : no_roles;
     const auto* const record = co_await find_record(*rules, asked, roles);
     if (!record || !co_await check_certificate(*rules, *record, roles)) co_return false;
+    if (record->method == config::hba_method::peer && !co_await check_peer(*rules, *record, roles))
+        co_return false;
     // Whom a record refuses nobody has to ask a server about.
     if (!facts) facts = co_await look_up_user(*rules);
     if (!facts) co_return false;
@@ -425,8 +462,9 @@ task<bool> client_login::authenticate_by_hba(const protocol::startup_result& ask
     // As in PgBouncer, the auth_query of a defined name decides who its users are.
     if (client_.is_defined() && !client_.settings->auth_query.empty() && !known) {
         const bool is_clear_text = record->method == hba_method::password;
-        const bool has_no_proof =
-            record->method == hba_method::trust || record->method == hba_method::cert;
+        const bool has_no_proof = record->method == hba_method::trust ||
+                                  record->method == hba_method::cert ||
+                                  record->method == hba_method::peer;
         if (is_clear_text && !co_await ask_for_password()) co_return false;
         if (is_clear_text || (has_no_proof && !facts->is_listed)) {
             co_await refuse_unknown_user();
@@ -438,6 +476,7 @@ task<bool> client_login::authenticate_by_hba(const protocol::startup_result& ask
     switch (record->method) {
     case hba_method::reject: co_return false;
     case hba_method::trust:
+    case hba_method::peer:
     case hba_method::cert: adopt_credential(known); co_return true;
     case hba_method::password: co_return co_await check_clear_text(known);
     case hba_method::pam:
@@ -515,18 +554,8 @@ task<bool> client_login::authenticate_without_servers(const protocol::startup_re
 
 bool has_console_socket_login(const client& who)
 {
-    // A client that a local proxy has passed on has an address, but the proxy's credentials.
-    if (!who.settings->console_socket_login || who.user() != "pgbouncer" ||
-        config::ip_address::parse(who.peer_host))
-        return false;
-    const auto get_option = [&who](int name, auto& value) {
-        socklen_t length = sizeof value;
-        return ::getsockopt(who.socket.fd(), SOL_SOCKET, name, &value, &length) == 0;
-    };
-    int domain = 0;
-    ucred peer{};
-    return get_option(SO_DOMAIN, domain) && domain == AF_UNIX && get_option(SO_PEERCRED, peer) &&
-           peer.uid == ::geteuid();
+    return who.settings->console_socket_login && who.user() == "pgbouncer" &&
+           socket_user_of(who) == ::geteuid();
 }
 
 /// Whether the client may use the console, and is who it says.

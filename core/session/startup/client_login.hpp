@@ -153,6 +153,8 @@ private:
     runtime::task<bool> check_certificate(const login_rules& rules,
                                           const config::hba_record& record,
                                           const std::vector<std::string>& roles);
+    runtime::task<bool> check_peer(const login_rules& rules, const config::hba_record& record,
+                                   const std::vector<std::string>& roles);
     runtime::task<std::optional<protocol::scram_verifier>> verifier_for(credential_ptr known);
     runtime::task<std::optional<user_facts>> look_up_user(const login_rules& rules);
     runtime::task<const config::hba_record*> find_record(const login_rules& rules,

@@ -382,3 +382,29 @@ def test_a_pgbouncer_ini_has_its_pid_file_log_and_certificate_logins(cluster):
             assert result.returncode == 0 and not result.stderr, result
             assert [each for each in PASSWORDS if is_accepted(each)] == accepted
     assert not (directory / "b.pid").exists()
+
+
+def test_peer_authentication_admits_the_users_that_the_map_names(cluster):
+    directory, port, account = harness.make_directory(), harness.hold_port(), pwd.getpwuid(os.geteuid()).pw_name
+    (directory / "userlist.txt").write_text("".join(f'"{each}" "x"\n' for each in ("mapped", "other", "pattern")))
+    (directory / "hba").write_text("local shop all peer map=people\nlocal all all peer\nhost all all all peer\n")
+    (directory / "ident").write_text(f'people "{account}" mapped\npeople "{account}" unlisted\n'
+                                     "people someone other\npeople /. pattern\n")
+    address = f"host=127.0.0.1 port={cluster.primary.port} dbname=postgres user=postgres"
+    ini = write_ini(directory, port, f"shop = {address}\nplain = {address}",
+                    "auth_type = hba\nauth_hba_file = hba\nauth_ident_file = ident\n")
+
+    def accepted(database: str, host: str = str(directory)) -> list[str]:
+        found = []
+        for user in ("mapped", "other", "pattern", "unlisted", account):
+            with contextlib.suppress(psycopg2.OperationalError):
+                harness.Session(host=host, port=port, user=user, dbname=database).close()
+                found.append(user)
+        return found
+
+    with running_from(ini):
+        assert (accepted("shop"), accepted("plain")) == (["mapped"], [])
+        (directory / "userlist.txt").write_text(f'"mapped" "x"\n"{account}" "x"\n')
+        assert run_program("reload", "-f", ini).returncode == 0
+        assert (accepted("shop"), accepted("plain")) == (["mapped"], [account])
+        assert accepted("plain", "127.0.0.1") == []

@@ -318,8 +318,11 @@ TEST_CASE("The imported pool_hba.conf accepts the same clients as PgBouncer")
             "hostssl replication \"alice\",\"bob\" all cert\n");
     }
     CHECK(hba("auth_type = hba\nauth_hba_file = hba\n",
-              {{"/etc/hba", "# c\nlocal all \"a b\" peer\nhost all all 10.0.0.0/8 md5\n"}}) ==
-          "# auth_hba_file = /etc/hba\n# c\nlocal all \"a b\" reject  # was: peer\n"
+              {{"/etc/hba", "# c\nlocal all \"a b\" peer\nlocal all all peer\nhost all all all "
+                            "peer\nhost all all 10.0.0.0/8 md5\n"}}) ==
+          "# auth_hba_file = /etc/hba\n# c\nlocal all \"a b\" reject\n"
+          "local all \"alice\",\"bob\" peer\nlocal all all reject\n"
+          "host all all all reject  # was: peer\n"
           "host all all 10.0.0.0/8 md5\n");
 }
 
