@@ -172,6 +172,10 @@ std::map<std::string, user_use> use_of_users(const console_source& source)
     for (const auto& each : source.census.parked) ++users[each.user].servers;
     const auto login = source.proxy.cluster()->details().login;
     for (const auto& [name, credential] : login->credentials) users.try_emplace(name);
+    for (const auto& [name, limit] :
+         config::connection_limits(source.settings().user_client_limit_list)) {
+        if (name != "*") users.try_emplace(name);
+    }
     return users;
 }
 

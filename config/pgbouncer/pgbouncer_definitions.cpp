@@ -165,6 +165,9 @@ void convert_client_limits(pgbouncer_conversion& conversion, std::span<const pgb
     for (const auto& each : lines) {
         if (limit_for(&each) != rest) limits.add(each, std::to_string(limit_for(&each)));
     }
+    // The entry "*" does not stand for the console.
+    if (conversion.is_direct() && limit_for(nullptr) != rest)
+        limits.append("pgbouncer", std::to_string(limit_for(nullptr)));
     if (rest != unlimited) limits.append("*", std::to_string(rest));
     limits.write(setting);
 }

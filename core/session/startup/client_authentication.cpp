@@ -306,6 +306,16 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
     user_facts found{.credential = rules.find(client_.user()), .roles = {}};
     const bool has_question = !found.credential && !client_.settings->auth_query.empty();
     if (!has_question && !(rules.names_roles && can_look_up_roles(client_))) co_return found;
+    if (const auto& disabled = worker_.disabled_databases;
+        has_question && disabled && client_.is_defined()) {
+        if (const auto name = client_.settings->definition->auth_dbname; disabled->contains(name)) {
+            co_await refuse_login(
+                {.sqlstate = "55000",
+                 .message = fmt::format("authentication database \"{}\" is disabled", name)},
+                {});
+            co_return std::nullopt;
+        }
+    }
     const auto database = [this] { return std::string{client_.database()}; };
     const auto give_up = worker_.loop.now() + user_wait_limit;
     user_facts_ptr told;

@@ -68,6 +68,7 @@ task<bool> client_login::log_in()
     client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
     worker_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
     if (is_for_console) {
+        if (is_limited_console_client() && !count_client()) co_return false;
         watch_own_role();
         enter_console(key);
     } else if (!co_await enter(key)) {
@@ -442,18 +443,35 @@ bool client_login::finish_login_with_connection(const cancel_key& key)
 bool client_login::admit(const welcome& told, const cancel_key& key,
                          std::span<const std::byte> notices)
 {
+    if (!count_client()) {
+        watch_role(told);  // the pool may cache this login
+        return false;
+    }
+    if (may_use_common_pool())
+        send_startup_messages(welcome_for_client(told), key, notices);
+    else
+        send_startup_messages(told, key, notices);
+    return !client_.is_over();
+}
+
+/// As in PgBouncer, the client limits of a pgbouncer.ini cover the console's stats_users.
+bool client_login::is_limited_console_client() const
+{
+    return client_.settings->is_from_pgbouncer_ini && !has_console_socket_login(client_) &&
+           !client_.settings->admin_users.contains(std::string{client_.user()});
+}
+
+/// Counts the client against the limits of its user and database. Returns false, after an error
+/// message, if one is reached.
+bool client_login::count_client()
+{
     const auto user = client_.login_user();
     const auto database = client_.login_database();
     const auto limit = worker_.services.clients.add(*worker_.settings, user, database);
     if (!limit) {
         client_.slot = client_slot::counted;
-        if (may_use_common_pool())
-            send_startup_messages(welcome_for_client(told), key, notices);
-        else
-            send_startup_messages(told, key, notices);
-        return !client_.is_over();
+        return true;
     }
-    watch_role(told);  // the pool may cache this login
     const auto kind = limit->is_user_limit ? client_limit::user : client_limit::database;
     worker_.figures.rejected_by(kind).add();
     const protocol::pg_error error{

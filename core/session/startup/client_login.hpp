@@ -96,6 +96,8 @@ private:
     bool finish_login_with_connection(const cancel_key& key);
     bool admit(const welcome& startup, const cancel_key& key, std::span<const std::byte> notices);
     runtime::task<> join_current_pool();
+    bool is_limited_console_client() const;
+    bool count_client();
     void enter_console(const cancel_key& key);
     void send_startup_messages(const welcome& startup, const cancel_key& key,
                                std::span<const std::byte> notices);

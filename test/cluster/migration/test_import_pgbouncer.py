@@ -408,3 +408,39 @@ def test_peer_authentication_admits_the_users_that_the_map_names(cluster):
         assert run_program("reload", "-f", ini).returncode == 0
         assert (accepted("shop"), accepted("plain")) == (["mapped"], [account])
         assert accepted("plain", "127.0.0.1") == []
+
+
+def login_error(port: int, user: str, database: str) -> str:
+    try:
+        session(port, user, dbname=database).close()
+    except psycopg2.OperationalError as error:
+        return str(error)
+    return ""
+
+
+def test_a_disabled_auth_dbname_refuses_the_users_that_it_would_look_up(cluster):
+    directory, port = harness.make_directory(), harness.hold_port()
+    address = f"host=127.0.0.1 port={cluster.primary.port}"
+    (directory / "userlist.txt").write_text(f'"postgres" "listed"\n"bob" "{PASSWORDS["bob"]}"\n')
+    ini = write_ini(directory, port, f"shop = {address}\nauthdb = {address} dbname=postgres",
+                    "auth_user = postgres\nauth_dbname = authdb\nadmin_users = bob\n")
+    with running_from(ini), session(port, "bob", dbname="pgbouncer") as console:
+        assert not login_error(port, "alice", "shop")
+        console.run("DISABLE authdb")
+        assert 'authentication database "authdb" is disabled' in login_error(port, "alice", "shop")
+        assert not login_error(port, "bob", "shop")
+        console.run("ENABLE authdb")
+        assert not login_error(port, "alice", "shop")
+
+
+def test_the_client_limits_of_a_pgbouncer_ini_cover_stats_users(cluster):
+    directory, port = harness.make_directory(), harness.hold_port()
+    (directory / "userlist.txt").write_text(userlist(cluster))
+    ini = write_ini(directory, port, f"* = host=127.0.0.1 port={cluster.primary.port} max_db_client_connections=1\n"
+                                     "[users]\nunseen = max_user_client_connections=7",
+                    "admin_users = bob\nstats_users = alice\nmax_user_client_connections = 2\n")
+    with running_from(ini), contextlib.ExitStack() as stack:
+        consoles = [stack.enter_context(session(port, user, dbname="pgbouncer")) for user in ("alice", "bob") * 2]
+        assert "too many connections" in login_error(port, "alice", "pgbouncer")
+        assert not login_error(port, "bob", "pgbouncer")
+        assert "unseen" in [row[0] for row in consoles[0].rows("SHOW USERS")]
