@@ -218,7 +218,9 @@ int signal_by_pid_file(const core::command_line& call)
     }
     const auto pid_path = runtime::pid_file_path(file.values.pid_file_name, call.config_file);
     if (call.what == core::verb::reload) return pgtorii::admin::reload_running(pid_path, std::cerr);
-    return pgtorii::admin::stop_running(pid_path, call.mode, std::cerr);
+    return pgtorii::admin::stop_running(pid_path, call.mode, std::cerr,
+                                        pgtorii::admin::stop_dot_interval,
+                                        core::signal_dialect_of(file.values));
 }
 
 int run(const core::command_line& call, const std::string& program)
@@ -251,8 +253,12 @@ int run(const core::command_line& call, const std::string& program)
             return *code;
         return signal_by_pid_file(call);
     case core::verb::stop:
-        if (const auto pid = pgtorii::admin::find_process(call.config_file))
-            return pgtorii::admin::stop_process(*pid, call.mode, std::cerr);
+        if (const auto pid = pgtorii::admin::find_process(call.config_file)) {
+            const auto file = config::read_main_file(call.config_file).loaded;
+            return pgtorii::admin::stop_process(*pid, call.mode, std::cerr,
+                                                pgtorii::admin::stop_dot_interval,
+                                                core::signal_dialect_of(file.values));
+        }
         return signal_by_pid_file(call);
     }
     return exit_fatal;

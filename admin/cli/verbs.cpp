@@ -56,7 +56,7 @@ bool ends_within(int process, std::chrono::milliseconds time)
 }  // namespace
 
 int stop_process(pid_t pid, core::stop_mode mode, std::ostream& terminal,
-                 std::chrono::milliseconds dot_interval)
+                 std::chrono::milliseconds dot_interval, core::signal_dialect dialect)
 {
     const auto refused = [&](int cause) {
         return fatal(terminal, fmt::format("could not stop process with pid: {}", pid),
@@ -79,11 +79,10 @@ int stop_process(pid_t pid, core::stop_mode mode, std::ostream& terminal,
     // The first SIGINT waits for open transactions. Two at the same moment would count as one.
     constexpr std::chrono::milliseconds repeat_pause{100};
     if (mode == core::stop_mode::fast && !ends_within(process.get(), repeat_pause)) send_signal();
+    const bool repeats = dialect == core::signal_dialect::pgpool || mode != core::stop_mode::smart;
     for (int dots = 1; !ends_within(process.get(), dot_interval); ++dots) {
         terminal << '.' << std::flush;
-        if (dots % dots_between_signals == 0) {
-            send_signal();
-        }
+        if (dots % dots_between_signals == 0 && repeats) send_signal();
     }
     terminal << "done.\n" << std::flush;
     return 0;
@@ -100,14 +99,16 @@ std::optional<pid_t> find_process(const std::filesystem::path& config_file)
 }
 
 int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
-                 std::ostream& terminal, std::chrono::milliseconds dot_interval)
+                 std::ostream& terminal, std::chrono::milliseconds dot_interval,
+                 core::signal_dialect dialect)
 {
     const auto pid = runtime::read_pid_file(pid_file);
     if (!pid) {
         return fatal(terminal, "could not read pid file", missing_file_text(pid_file),
                      exit_stop_failed);
     }
-    if (const int code = stop_process(*pid, mode, terminal, dot_interval); code != 0) return code;
+    if (const int code = stop_process(*pid, mode, terminal, dot_interval, dialect); code != 0)
+        return code;
     // It removes the file itself; one that was killed could not. A new process may have made its
     // own.
     if (runtime::read_pid_file(pid_file) == pid) {

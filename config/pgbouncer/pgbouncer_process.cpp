@@ -118,6 +118,7 @@ void convert_process(pgbouncer_conversion& conversion, std::span<const pgbouncer
         // Nothing is stored without backends, but the default directory may be another instance's.
         conversion.add("work_dir", path_beside(conversion.path(), "."), {});
         conversion.add("secret_check_period", "1s", "PgBouncer notices changes of auth_file");
+        conversion.add("shutdown_timeout", "3600", "PgBouncer waits without a limit");
     } else if (!conversion.value("user").empty()) {
         conversion.warn(conversion.place_of("user"), "user has no equivalent in pgpool.conf",
                         "Start pgtorii as that user, for example with User= in the systemd unit.");

@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -40,7 +41,7 @@ process::process(configuration first, startup_files files,
       tls_(runtime::load_tls_now(serving ? settings_ : with_watchdog_tls_only(*settings_))),
       reloader_(control_.get_executor(), std::move(files), settings_, login_,
                 std::bind_front(&process::install, this)),
-      signals_(control_, std::bind_front(&process::on_signal, this)),
+      signals_(control_, std::bind_front(&process::on_signal, this), signal_dialect_of(*settings_)),
       tasks_(control_.get_executor()),
       admin_tasks_(control_.get_executor()),
       watchdog_report_(watchdog_report)
@@ -114,11 +115,21 @@ void process::stop(stop_mode mode)
 {
     const bool is_first = !shutdown_.mode;
     if (is_first) notify_service_manager("STOPPING=1");
-    if (is_first && proxy_) proxy_->clusters().resume_all();  // The console cannot do so any more.
+    if (is_first && proxy_) settle_pauses();
     if (mode > shutdown_.mode) shutdown_ = {mode, clock::now()};
     if (handover()) handover()->update();
     if (watchdog_ && mode == stop_mode::immediate) watchdog_->stop_alone();
     if (is_first) tasks_.spawn([this] { return shut_down(); });
+}
+
+/// A shutdown accepts no console client that could end a pause. PgBouncer's operators rely on a
+/// paused server getting no request, so there the waiting sessions end instead.
+void process::settle_pauses()
+{
+    if (settings_->is_from_pgbouncer_ini)
+        proxy_->make_pauses_final();
+    else
+        proxy_->clusters().resume_all();
 }
 
 ha::outcome process::rotate_log()
@@ -222,6 +233,8 @@ void process::on_signal(signal_request request, int signal_number)
     case signal_request::report_usr1:
         if (proxy_) log_process("Pgpool-II parent process received SIGUSR1");
         return;
+    case signal_request::pause:
+    case signal_request::resume: return pause_by_signal(request == signal_request::pause);
     case signal_request::reload:
         return run_command(ha::cluster_command::reload, [](const ha::outcome&) {});
     case signal_request::stop_smart: mode = stop_mode::smart; break;
@@ -230,9 +243,21 @@ void process::on_signal(signal_request request, int signal_number)
         break;
     case signal_request::stop_immediate: break;
     }
+    // As in PgBouncer, a signal during a shutdown ends the wait.
+    if (settings_->is_from_pgbouncer_ini && shutdown_.mode) mode = std::max(mode, stop_mode::fast);
     log_process(fmt::format("shutting down by signal {}", signal_number));
     if (watchdog_) watchdog_->stop_alone();
     stop(mode);
+}
+
+void process::pause_by_signal(bool pauses)
+{
+    if (!proxy_ || shutdown_.mode) return;
+    if (pauses)
+        proxy_->clusters().pause({});
+    else
+        proxy_->clusters().resume({});
+    log_process(pauses ? "pausing all databases by signal" : "resuming by signal");
 }
 
 awaitable<> process::report_suppressed_messages()

@@ -188,6 +188,14 @@ void proxy::set_draining(bool is_draining)
     if (handover_) handover_->update();
 }
 
+void proxy::make_pauses_final()
+{
+    services_.are_pauses_final = true;
+    on_each_worker([](worker_context& home) {
+        home.for_each_session([](hosted_session& each) { each.on_view_changed(); });
+    });
+}
+
 void proxy::start_workers()
 {
     start_cancel_forwarding();

@@ -7,14 +7,16 @@
 
 namespace pgtorii::core {
 
-signal_request request_of(int signal_number)
+signal_request request_of(int signal_number, signal_dialect dialect)
 {
+    const bool is_pgbouncer = dialect == signal_dialect::pgbouncer;
     switch (signal_number) {
     case SIGTERM: return signal_request::stop_smart;
     case SIGINT: return signal_request::stop_fast;
     case SIGQUIT: return signal_request::stop_immediate;
     case SIGHUP: return signal_request::reload;
-    case SIGUSR1: return signal_request::report_usr1;
+    case SIGUSR1: return is_pgbouncer ? signal_request::pause : signal_request::report_usr1;
+    case SIGUSR2: return is_pgbouncer ? signal_request::resume : signal_request::none;
     default: return signal_request::none;
     }
 }
@@ -27,15 +29,18 @@ void reset_inherited_signals()
     ::sigprocmask(SIG_SETMASK, &none, nullptr);
 }
 
-signal_watch::signal_watch(boost::asio::io_context& home, handler on_request)
+signal_watch::signal_watch(boost::asio::io_context& home, handler on_request,
+                           signal_dialect dialect)
     : signals_(home, SIGTERM, SIGINT, SIGQUIT),
-      on_request_(std::move(on_request))
+      on_request_(std::move(on_request)),
+      dialect_(dialect)
 {
     signals_.add(SIGHUP);
     signals_.add(SIGUSR1);
     // Pgpool-II uses these inside; from outside they must not end the process.
     std::signal(SIGUSR2, SIG_IGN);
     std::signal(SIGPIPE, SIG_IGN);
+    if (dialect == signal_dialect::pgbouncer) signals_.add(SIGUSR2);
     wait();
 }
 
@@ -51,7 +56,7 @@ void signal_watch::wait()
         // cancel() does not reach a handler that is already queued.
         if (failure || is_stopped_) return;
         wait();
-        on_request_(request_of(signal_number), signal_number);
+        on_request_(request_of(signal_number, dialect_), signal_number);
     });
 }
 

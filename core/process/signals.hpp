@@ -1,5 +1,7 @@
 #pragma once
 
+#include "config/parameters/settings.hpp"
+
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>
 
@@ -8,7 +10,15 @@
 
 namespace pgtorii::core {
 
-/// What a signal to the process asks for (Pgpool-II's meaning).
+/// The program whose signals the process follows: PgBouncer if it runs from a pgbouncer.ini.
+enum class signal_dialect : std::uint8_t { pgpool, pgbouncer };
+
+inline signal_dialect signal_dialect_of(const config::settings& settings)
+{
+    return settings.is_from_pgbouncer_ini ? signal_dialect::pgbouncer : signal_dialect::pgpool;
+}
+
+/// What a signal to the process asks for.
 enum class signal_request : std::uint8_t {
     none,
     stop_smart,      // SIGTERM: wait for all sessions to end
@@ -16,9 +26,11 @@ enum class signal_request : std::uint8_t {
     stop_immediate,  // SIGQUIT
     reload,          // SIGHUP
     report_usr1,     // SIGUSR1: only logged
+    pause,           // PgBouncer's SIGUSR1
+    resume,          // PgBouncer's SIGUSR2
 };
 
-signal_request request_of(int signal_number);
+signal_request request_of(int signal_number, signal_dialect dialect = signal_dialect::pgpool);
 
 /// Undoes what a parent has done to our signals: one that ignores SIGCHLD leaves us with children
 /// whose end can't be learned, and one that blocks SIGTERM with a process that can't be stopped.
@@ -31,7 +43,8 @@ class signal_watch {
 public:
     using handler = std::function<void(signal_request, int signal_number)>;
 
-    signal_watch(boost::asio::io_context& home, handler on_request);
+    signal_watch(boost::asio::io_context& home, handler on_request,
+                 signal_dialect dialect = signal_dialect::pgpool);
     /// No call comes after it. On the context's thread, or when that does not run.
     void stop();
 
@@ -40,6 +53,7 @@ private:
 
     boost::asio::signal_set signals_;
     handler on_request_;
+    signal_dialect dialect_;
     bool is_stopped_ = false;
 };
 

@@ -49,11 +49,20 @@ task<bool> serve_request(session_state& session, request_framing framing)
     co_return true;
 }
 
+/// As in PgBouncer, a shutdown waits for a client that has a connection in session pooling.
+bool outlasts_shutdown(const session_state& session)
+{
+    return session.client.settings->is_from_pgbouncer_ini &&
+           session.client.mode == config::pool_mode::session &&
+           !session.checkout.connections.empty();
+}
+
 /// Returns true if pgtorii is shutting down, and the client has all its replies and no open
 /// transaction.
 bool is_finished(const session_state& session)
 {
-    return session.client.is_finishing && !session.transaction.is_open() &&
+    return session.client.is_finishing && !outlasts_shutdown(session) &&
+           !session.transaction.is_open() &&
            session.client.output.is_empty() && !session.checkout.has_partial_reply() &&
            !session.stream.drops_until_sync();
 }

@@ -527,8 +527,10 @@ bool checkout::is_paused() const
 task<> checkout::wait_for_resume()
 {
     begin_hold(cluster_->loop.now());
-    co_await client_.wait_until([this] { return !is_blocked_by_pause(); },
+    const auto& is_final = client_.worker.services.are_pauses_final;
+    co_await client_.wait_until([&] { return !is_blocked_by_pause() || is_final; },
                                 {.ends_at = interruption::cancel, .watches_view = true});
+    if (is_final && is_blocked_by_pause()) client_.terminate();
     end_hold();
     follow_definition();
 }

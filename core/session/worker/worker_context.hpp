@@ -114,6 +114,8 @@ struct process_services {
     cancel_forwarder* peers = nullptr;
     /// The process is shutting down, and listens only for cancel requests.
     std::atomic<bool> refuses_logins{false};
+    /// The process is shutting down, and ends the sessions that a pause would hold.
+    std::atomic<bool> are_pauses_final{false};
 };
 
 /// The sessions of one worker, and what they share whichever cluster they use. See cluster_context

@@ -116,6 +116,35 @@ TEST_CASE("stop signals again with every fifth dot until the process has ended")
     CHECK(text.ends_with(".done.\n"));
 }
 
+TEST_CASE("stop does not repeat SIGTERM to a process that runs from a pgbouncer.ini")
+{
+    const test::temporary_directory place;
+    const auto pid_file = place / "gate.pid";
+    running process{pid_file, [] {
+                        const auto signals = signals_of_verbs();
+                        int first = 0;
+                        int second = 0;
+                        ::sigwait(&signals, &first);
+                        ::sigwait(&signals, &second);
+                        if (first == second) ::_exit(1);
+                    }};
+
+    /// Ends the process after twenty dots.
+    struct ending_buffer : std::stringbuf {
+        pid_t pid = 0;
+        int sync() override
+        {
+            if (view().ends_with('\n' + std::string(20, '.'))) ::kill(pid, SIGQUIT);
+            return 0;
+        }
+    } buffer;
+    buffer.pid = process.pid();
+    std::ostream terminal{&buffer};
+    CHECK(admin::stop_running(pid_file, core::stop_mode::smart, terminal,
+                              std::chrono::milliseconds{2}, core::signal_dialect::pgbouncer) == 0);
+    CHECK(process.wait() == 0);
+}
+
 TEST_CASE("stop leaves the PID file of a process that has started meanwhile")
 {
     const test::temporary_directory place;

@@ -1,0 +1,100 @@
+"""Under a pgbouncer.ini, signals and shutdowns have the meaning that PgBouncer gives them."""
+
+import contextlib
+import os
+import signal
+
+import harness
+import wire
+from gate import SANITIZER_OPTIONS, Gate
+
+STANDBYS = 0
+
+
+class Proxy:
+    def __init__(self, cluster, pool_mode: str):
+        self.port, directory = harness.hold_port(), harness.make_directory()
+        (directory / "users").write_text('"postgres" ""\n')
+        (directory / "pgbouncer.ini").write_text(
+            f"[databases]\nshop = host=127.0.0.1 port={cluster.primary.port} dbname=postgres\n"
+            f"other = host=127.0.0.1 port={cluster.primary.port} dbname=postgres pool_mode=transaction\n"
+            f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {self.port}\nunix_socket_dir = {directory}\n"
+            f"auth_type = trust\nauth_file = users\nadmin_users = postgres\npool_mode = {pool_mode}\n"
+            + (f"user = {harness.OWNER}\n" if os.geteuid() == 0 else ""))
+        self.process = harness.start_process([Gate.program, "-n", "-f", directory / "pgbouncer.ini"],
+                                             directory / "output", as_owner=False, environment=SANITIZER_OPTIONS)
+        self.log = harness.LogFile(directory / "output")
+
+    def client(self, database: str = "shop") -> wire.Wire:
+        return wire.Wire(self.port).log_in(user="postgres", database=database)
+
+    def signal(self, which: signal.Signals, logged: str = "shutting down by signal") -> None:
+        mark = self.log.mark()
+        self.process.send_signal(which)
+        self.log.wait_for(logged, mark)
+
+    def wait_for_waiting_client(self) -> None:
+        with self.client("pgbouncer") as console:
+            harness.wait_until(lambda: any("waiting" in row for row in console.query("SHOW CLIENTS").rows),
+                               "a client waits")
+
+
+@contextlib.contextmanager
+def running(cluster, pool_mode: str = "transaction"):
+    """The test must stop the process, and close its clients."""
+    proxy = Proxy(cluster, pool_mode)
+    try:
+        proxy.log.wait_for("successfully started", alive=proxy.process)
+        yield proxy
+        assert harness.wait_for_end(proxy.process) == 0
+    except BaseException:
+        print(proxy.log.since())
+        harness.kill_tree(proxy.process)
+        raise
+
+
+def test_a_second_signal_ends_the_wait_of_a_shutdown(cluster):
+    for first, second in ((signal.SIGTERM, signal.SIGTERM), (signal.SIGTERM, signal.SIGINT),
+                          (signal.SIGINT, signal.SIGTERM), (signal.SIGINT, signal.SIGINT)):
+        with running(cluster) as proxy, proxy.client() as client:
+            client.query("BEGIN; SELECT 1")
+            proxy.signal(first)
+            assert client.query("SELECT 1").one == "1"
+            proxy.signal(second)
+            assert client.answer(until="E").error["C"] == "57P01", (first, second)
+
+
+def test_sigint_waits_for_a_client_in_session_pooling(cluster):
+    with running(cluster, "session") as proxy, proxy.client() as client, proxy.client("other") as idle:
+        pid = client.query("SELECT pg_backend_pid()").one
+        proxy.signal(signal.SIGINT)
+        assert idle.answer(until="E").error["C"] == "57P01"
+        for _ in range(10):
+            assert client.query("SELECT pg_backend_pid()").one == pid
+
+
+def test_sigusr1_pauses_and_sigusr2_resumes(cluster):
+    with running(cluster) as proxy, proxy.client() as client:
+        proxy.signal(signal.SIGUSR1, "pausing all databases")
+        with proxy.client("pgbouncer") as console:
+            console.query("SHOW CLIENTS")  # every worker has learned of the pause when it answers
+        client.send(wire.query("SELECT 1"))
+        proxy.wait_for_waiting_client()
+        proxy.signal(signal.SIGUSR2, "resuming")
+        assert client.answer().one == "1"
+        proxy.signal(signal.SIGTERM)
+
+
+def test_a_shutdown_sends_no_request_to_a_paused_server(cluster):
+    for which in (signal.SIGTERM, signal.SIGINT):
+        with running(cluster) as proxy, proxy.client() as held, proxy.client() as later:
+            with proxy.client("pgbouncer") as console:
+                assert console.query("PAUSE shop").tags == ["PAUSE"]
+            held.send(wire.query("CREATE TABLE unwanted ()"))
+            proxy.wait_for_waiting_client()
+            proxy.signal(which)
+            assert held.answer(until="E").error["C"] == "57P01"
+            if which == signal.SIGTERM:
+                later.send(wire.query("CREATE TABLE unwanted ()"))
+            assert later.answer(until="E").error["C"] == "57P01"
+        assert cluster.primary.one("SELECT to_regclass('unwanted')") is None
