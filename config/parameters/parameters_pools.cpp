@@ -146,6 +146,12 @@ constexpr parameter pools_rows[] = {
         .range(0, 1'000'000)
         .at_reload()
         .ours(),
+    row<&settings::server_fast_close>(
+        "server_fast_close", "off",
+        "In session pooling, disconnects a client after its current transaction if RECONNECT or a "
+        "reload has replaced its server connection.")
+        .at_reload()
+        .ours(),
     row<&settings::min_pool_size>(
         "min_pool_size", "0",
         "Number of connections to each server that are opened in advance and kept open while idle, "

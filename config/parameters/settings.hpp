@@ -482,6 +482,7 @@ struct settings {
     std::int64_t prepared_statement_size_max{};          ///< Bytes of all clients' statements.
     std::int64_t message_size_max{};                     ///< Bytes of a client's message.
     std::chrono::seconds server_lifetime{};
+    bool server_fast_close{};
     std::chrono::seconds shutdown_timeout{};  ///< Zero: no wait.
     string_list allowed_database_list;        ///< Empty: all.
     string_list denied_database_list;

@@ -105,6 +105,9 @@ void cluster_pools::renew_connections(const std::string& name)
     on_each_context([this](cluster_context& context) {
         context.idle.drop_if(
             [this](const server_connection& link) { return links_.is_outdated(link); });
+        if (!context.settings || !context.settings->server_fast_close) return;
+        context.worker().for_each_session_in(context,
+                                             [](hosted_session& each) { each.on_view_changed(); });
     });
 }
 

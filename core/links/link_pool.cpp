@@ -462,7 +462,9 @@ void link_pool::renew(std::string_view name)
     connection_list dropped;
     const std::lock_guard guard{mutex_};
     for (auto& [key, each] : pools_) {
-        if (name.empty() || each->name == name) renew_pool(*each, dropped);
+        if (!name.empty() && each->name != name) continue;
+        renew_pool(*each, dropped);
+        each->generation_requested = each->generation_min.load();
     }
 }
 

@@ -107,6 +107,8 @@ struct pool : pool_origin {
     clock::time_point left_until{};  ///< Until then no link of it is kept.
     /// Links of an earlier generation are not used again; see link_pool::renew. Any thread.
     std::atomic<std::uint64_t> generation_min{1};
+    /// generation_min as of the last link_pool::renew, without the pool's own renewals. Any thread.
+    std::atomic<std::uint64_t> generation_requested{0};
     /// Its database has a login event trigger: each client logs in at a server.
     bool has_login_trigger = false;
     /// By node: a hash of the parameters that the server has reported at the last login.
@@ -379,6 +381,12 @@ public:
     bool is_outdated(const server_connection& link) const
     {
         return link.generation < link.owning_pool()->generation_min.load(std::memory_order_relaxed);
+    }
+    /// Returns true if renew() has outdated the link, and not just a change of the server's
+    /// defaults.
+    bool is_replaced(const server_connection& link) const
+    {
+        return link.generation != 0 && link.generation < link.owning_pool()->generation_requested;
     }
 
     /// Of all parked links, in no order. For SHOW.

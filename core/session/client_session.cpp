@@ -247,7 +247,7 @@ void client_session::on_view_changed()
         session_.has_deferred_check() ||
         (session_.pinning.is_check_due() && session_.cluster().view->leaving >= 0);
     if (session_.client.is_watching_view() || must_check || checkout.has_dead_connection() ||
-        has_connection_to_close(session_))
+        has_connection_to_close(session_) || checkout.must_close_fast())
         wake(event_view);
 }
 

@@ -57,14 +57,14 @@ bool outlasts_shutdown(const session_state& session)
            !session.checkout.connections.empty();
 }
 
-/// Returns true if pgtorii is shutting down, and the client has all its replies and no open
-/// transaction.
+/// Returns true if a shutdown or server_fast_close ends the session, and the client has all its
+/// replies and no open transaction.
 bool is_finished(const session_state& session)
 {
-    return session.client.is_finishing && !outlasts_shutdown(session) &&
-           !session.transaction.is_open() &&
-           session.client.output.is_empty() && !session.checkout.has_partial_reply() &&
-           !session.stream.drops_until_sync();
+    const bool is_due = (session.client.is_finishing && !outlasts_shutdown(session)) ||
+                        session.checkout.must_close_fast();
+    return is_due && !session.transaction.is_open() && session.client.output.is_empty() &&
+           !session.checkout.has_partial_reply() && !session.stream.drops_until_sync();
 }
 
 /// Releases shared connections unless the session is pinned. Returns false if a state check must
@@ -233,6 +233,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
         [[unlikely]]
         return check_state(session);
     if (is_finished(session)) [[unlikely]] {
+        if (session.checkout.must_close_fast())
+            client.explain_end("The server connection was replaced, and server_fast_close is on.");
         client.is_ending = true;
         is_over = is_session_over(session);  // sends the FATAL error
         return {};

@@ -524,6 +524,12 @@ bool checkout::is_paused() const
     return paused.contains(std::string{}) || paused.contains(client_.pool->name);
 }
 
+bool checkout::has_replaced_connection() const
+{
+    return std::ranges::any_of(
+        connections, [this](const auto& server) { return cluster_->links.is_replaced(*server); });
+}
+
 task<> checkout::wait_for_resume()
 {
     begin_hold(cluster_->loop.now());

@@ -307,6 +307,12 @@ public:
         return cluster_->paused && connections.empty() && is_paused();
     }
     runtime::task<> wait_for_resume();
+    /// Returns true if server_fast_close ends the session after its transaction.
+    bool must_close_fast() const
+    {
+        return cluster_->settings->server_fast_close && !shares_connections() &&
+               has_replaced_connection();
+    }
     /// Returns when the session began to wait for RESUME or for another client's login, or else the
     /// clock's epoch.
     clock::time_point held_since() const { return rare_ ? rare_->held_since : clock::time_point{}; }
@@ -351,6 +357,7 @@ private:
     pool_slot_outcome leave_queue();
     void count_wait();
     bool is_paused() const;
+    bool has_replaced_connection() const;
     bool may_take_idle(int node) const;
     void adopt_connection(std::unique_ptr<server_connection> server);
     void note_checked_out(server_connection& server);

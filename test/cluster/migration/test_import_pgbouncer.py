@@ -12,6 +12,7 @@ from pathlib import Path
 import psycopg2
 
 import harness
+import wire
 from certificates import Authority
 from gate import SANITIZER_OPTIONS, Gate
 from run import Skip
@@ -444,3 +445,33 @@ def test_the_client_limits_of_a_pgbouncer_ini_cover_stats_users(cluster):
         assert "too many connections" in login_error(port, "alice", "pgbouncer")
         assert not login_error(port, "bob", "pgbouncer")
         assert "unseen" in [row[0] for row in consoles[0].rows("SHOW USERS")]
+
+
+def test_server_fast_close_ends_sessions_after_their_transaction(cluster):
+    directory, port = harness.make_directory(), harness.hold_port()
+    (directory / "userlist.txt").write_text(userlist(cluster))
+    primary, standby = (f"shop = host=127.0.0.1 port={server.port}" for server in cluster.servers)
+    settings = "admin_users = bob\nserver_fast_close = 1\n"
+    ini = write_ini(directory, port, primary, settings)
+
+    def client() -> wire.Wire:
+        made = wire.Wire(port)
+        assert not made.prove(PASSWORDS["bob"], user="bob", database="shop").error
+        assert made.query("SELECT 1").one == "1"
+        return made
+
+    with running_from(ini), session(port, "bob", dbname="pgbouncer") as console:
+        for command in ("RECONNECT shop", "RELOAD"):
+            with client() as idle, client() as busy:
+                busy.query("BEGIN; SELECT 1")
+                console.run("RELOAD")  # an unchanged file replaces nothing
+                assert idle.query("SELECT 1").one == "1"
+                if command == "RELOAD":
+                    ini.write_text(ini.read_text().replace(primary, standby))
+                console.run(command)
+                assert idle.answer(until="E").error["C"] == "57P01"
+                assert busy.query("SELECT 1").one == "1"
+                assert busy.query("COMMIT").tags == ["COMMIT"]
+                assert busy.answer(until="E").error["C"] == "57P01"
+        with client() as moved:
+            assert moved.query("SELECT pg_is_in_recovery()").one == "t"
