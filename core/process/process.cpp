@@ -127,7 +127,7 @@ void process::stop(stop_mode mode)
 void process::settle_pauses()
 {
     if (settings_->is_from_pgbouncer_ini)
-        proxy_->make_pauses_final();
+        proxy_->stop_as_pgbouncer();
     else
         proxy_->clusters().resume_all();
 }

@@ -188,9 +188,9 @@ void proxy::set_draining(bool is_draining)
     if (handover_) handover_->update();
 }
 
-void proxy::make_pauses_final()
+void proxy::stop_as_pgbouncer()
 {
-    services_.are_pauses_final = true;
+    services_.stops_as_pgbouncer = true;
     on_each_worker([](worker_context& home) {
         home.for_each_session([](hosted_session& each) { each.on_view_changed(); });
     });

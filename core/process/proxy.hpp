@@ -52,8 +52,8 @@ public:
     std::vector<std::string> unresolved_peers() const;
     ha::availability availability() const;
     void set_draining(bool is_draining);
-    /// Ends the sessions that a pause holds, now or later.
-    void make_pauses_final();
+    /// Sets process_services::stops_as_pgbouncer, and ends the sessions that a pause holds.
+    void stop_as_pgbouncer();
 
     /// Starts the workers. Call it before the watchdog is started, and start_serving() after.
     void start_workers();

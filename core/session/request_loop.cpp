@@ -52,7 +52,7 @@ task<bool> serve_request(session_state& session, request_framing framing)
 /// As in PgBouncer, a shutdown waits for a client that has a connection in session pooling.
 bool outlasts_shutdown(const session_state& session)
 {
-    return session.client.settings->is_from_pgbouncer_ini &&
+    return session.client.worker.services.stops_as_pgbouncer &&
            session.client.mode == config::pool_mode::session &&
            !session.checkout.connections.empty();
 }

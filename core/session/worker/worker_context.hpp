@@ -114,8 +114,9 @@ struct process_services {
     cancel_forwarder* peers = nullptr;
     /// The process is shutting down, and listens only for cancel requests.
     std::atomic<bool> refuses_logins{false};
-    /// The process is shutting down, and ends the sessions that a pause would hold.
-    std::atomic<bool> are_pauses_final{false};
+    /// The process is shutting down by PgBouncer's rules: it ends the sessions that a pause would
+    /// hold, and waits for those of session pooling.
+    std::atomic<bool> stops_as_pgbouncer{false};
 };
 
 /// The sessions of one worker, and what they share whichever cluster they use. See cluster_context
