@@ -238,12 +238,16 @@ void cluster_set::publish_paused()
     for (const auto& [name, each] : defined_) each->set_paused(paused_for(name));
 }
 
-/// Leaves out the names of other clusters, because a cluster with a pause is slower.
+/// Leaves out the names of other clusters, because a cluster with a pause is slower. The name of
+/// its auth_dbname stays, so that it closes the connection of its lookups.
 paused_databases cluster_set::paused_for(const std::string& definition) const
 {
+    if (paused_.empty()) return nullptr;
+    const auto defined = config::definition_of(*process_.settings, definition);
     auto names = paused_;
     std::erase_if(names, [&](const std::string& name) {
-        if (name.empty() || name == definition) return false;
+        if (name.empty() || name == definition || (defined && name == defined->auth_dbname))
+            return false;
         if (definition != config::database_definition::fallback_name) return true;
         const auto own = config::definition_of(*process_.settings, name);
         return !own || !own->is_fallback();

@@ -238,9 +238,16 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject&
             log_look_up(config::message_level::warning, "auth_query failed on the server",
                         server_error(),
                         "Users that are not in pool_passwd are rejected. Run pgtorii check.");
+        } else if (talk.has_extra_columns()) {
+            facts->is_whole = false;
+            facts->has_query_failed = true;
+            log_look_up(config::message_level::warning, "auth_query has returned too many columns",
+                        "It must return two: the user name and the password.");
         } else {
             facts->is_listed = talk.has_row();
-            if (talk.secret()) facts->credential = credential::of_stored(talk.secret()->view());
+            // As in PgBouncer, a null user name refuses the client of a defined name.
+            if (talk.secret() && (talk.has_row() || !settings_->definition))
+                facts->credential = credential::of_stored(talk.secret()->view());
         }
     }
     if (!names_roles_) co_return facts;

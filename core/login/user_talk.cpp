@@ -1,6 +1,7 @@
 #include "core/login/user_talk.hpp"
 
 #include "ha/view/error.hpp"
+#include "protocol/byte_reader.hpp"
 #include "protocol/server_messages.hpp"
 
 #include <array>
@@ -68,7 +69,7 @@ void user_talk::ask_secret(std::string_view query, std::string_view user)
 {
     subject_ = subject::secret;
     secret_.reset();
-    has_row_ = false;
+    has_row_ = has_extra_columns_ = false;
     ask(query, user);
 }
 
@@ -103,6 +104,10 @@ error_code user_talk::on_row(std::span<const std::byte> body)
 {
     if (subject_ == subject::statuses) return read_role_status(body, statuses_.emplace_back());
     std::array<ha::reply_column, 2> row;
+    if (subject_ == subject::secret && protocol::byte_reader{body}.uint16() > row.size()) {
+        has_extra_columns_ = true;
+        return {};
+    }
     if (const auto failure = ha::read_columns(body, row)) return failure;
     if (subject_ == subject::roles) {
         if (roles_.size() == role_count_max) return ha::errc::reply_too_big;

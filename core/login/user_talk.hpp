@@ -31,9 +31,10 @@ public:
     const std::optional<config::secret>& secret() const { return secret_; }
     const std::vector<std::string>& roles() const { return roles_; }
     const std::vector<role_status>& statuses() const { return statuses_; }
-    /// The server has refused the question.
     /// Returns true if auth_query has returned a row, even one without a password.
     bool has_row() const { return has_row_; }
+    bool has_extra_columns() const { return has_extra_columns_; }
+    /// The server has refused the question.
     bool is_refused() const { return is_refused_; }
     /// After ask_statuses() has failed: a parameter was the cause.
     bool has_rejected_a_name() const { return sqlstate_.starts_with("22"); }
@@ -55,6 +56,7 @@ private:
     std::string sqlstate_;  // of the last error
     bool is_refused_ = false;
     bool has_row_ = false;
+    bool has_extra_columns_ = false;
     std::optional<config::secret> secret_;
     std::vector<std::string> roles_;
     std::vector<role_status> statuses_;

@@ -331,7 +331,12 @@ void client_session::check_definition()
     if (!client.pool || client.wants_console()) return;
     const auto now = config::definition_of(*client.worker.settings, client.login_database());
     const auto* const own = client.login ? client.login->definition.get() : nullptr;
-    if (now && own ? now->name == own->name && now->user == own->user : !now && !own) return;
+    // A shared connection gets the settings of the session's login, even from a new server.
+    const auto is_same = [&] {
+        return now->name == own->name && now->user == own->user &&
+               (now->settings == own->settings || client.mode == config::pool_mode::session);
+    };
+    if (now && own ? is_same() : !now && !own) return;
     client.explain_end("The definition of the database has changed. Reconnect to use the new one.");
     // A request that waits must not reach the servers of the old definition.
     const bool is_unsent = session_.checkout.connections.empty() || !client.is_served;
@@ -344,12 +349,20 @@ void client_session::check_timeouts()
     auto& client = session_.client;
     const auto query_limit = client.settings->query_timeout;
     const auto transaction_limit = client.settings->transaction_timeout;
-    if ((query_limit.count() == 0 && transaction_limit.count() == 0) || !client.is_served ||
-        client.is_ending || !session_.has_work())
+    if ((query_limit.count() == 0 && transaction_limit.count() == 0) || client.is_ending ||
+        !session_.has_work())
         return;
-    const auto facts = describe();
+    auto facts = describe();
+    // A write outlives its client, and keeps the pool slot. Its time counts from the disconnection.
+    const bool is_abandoned = facts.activity == session_activity::leaving &&
+                              std::ranges::any_of(session_.checkout.connections, [](auto& server) {
+                                  return server->ledger.owes_client_results();
+                              });
+    if (!client.is_served && !is_abandoned) return;
+    if (is_abandoned && session_.transaction.status() != 'I')
+        facts.transaction_time = facts.state_time;
     // The wait for a connection does not count.
-    if (query_limit.count() > 0 && facts.statement_node >= 0 &&
+    if (query_limit.count() > 0 && (facts.statement_node >= 0 || is_abandoned) &&
         std::min(facts.state_time, facts.hold_time) >= query_limit)
         client.explain_end("The query timeout (query_timeout) has expired.");
     else if (transaction_limit.count() > 0 && facts.transaction_time >= transaction_limit)

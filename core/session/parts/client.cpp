@@ -288,7 +288,7 @@ void client::refuse_message(protocol::frame_header header)
 void idle_time::start(bool is_open)
 {
     since_ = client_.worker.loop.now();
-    const auto limit = idle_limit_of(*client_.settings, is_open);
+    const auto limit = idle_limit_of(*client_.settings, is_open, client_.mode);
     if (limit.what == idle_limit::kind::none) return;
     client_.worker.loop.arm(client_.timeout_, limit.length);
     client_.is_idle_limit_ = true;
@@ -302,7 +302,7 @@ void idle_time::stop()
 
 bool idle_time::report_limit(bool is_open)
 {
-    report_timeout(idle_limit_of(*client_.settings, is_open));
+    report_timeout(idle_limit_of(*client_.settings, is_open, client_.mode));
     return true;
 }
 

@@ -470,7 +470,8 @@ public:
     clock::time_point since() const { return since_; }
     bool is_limited(bool is_open) const
     {
-        return idle_limit_of(*client_.settings, is_open).what != idle_limit::kind::none;
+        return idle_limit_of(*client_.settings, is_open, client_.mode).what !=
+               idle_limit::kind::none;
     }
     /// Returns true if the limit has passed. The client then has the error, and the session ends.
     bool has_expired(bool is_open)

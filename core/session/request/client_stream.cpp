@@ -138,9 +138,12 @@ request_framing client_stream::next_extended(std::span<const std::byte> buffered
     return {};
 }
 
-idle_limit idle_limit_of(const config::settings& settings, bool in_transaction)
+idle_limit idle_limit_of(const config::settings& settings, bool in_transaction,
+                         config::pool_mode mode)
 {
-    const auto client = settings.client_idle_limit;
+    const bool is_exempt =
+        settings.definition && (in_transaction || mode == config::pool_mode::session);
+    const auto client = is_exempt ? std::chrono::seconds{0} : settings.client_idle_limit;
     const auto transaction =
         in_transaction ? settings.idle_in_transaction_timeout : std::chrono::seconds{0};
     const bool has_client = client.count() > 0;

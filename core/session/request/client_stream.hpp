@@ -166,8 +166,10 @@ struct idle_limit {
 };
 
 /// The limit that is reached first. `in_transaction`: the session keeps a transaction open, a
-/// failed one or that of an unfinished request included.
-idle_limit idle_limit_of(const config::settings& settings, bool in_transaction);
+/// failed one or that of an unfinished request included. As in PgBouncer, client_idle_limit spares
+/// a client of a defined name while it has a server connection.
+idle_limit idle_limit_of(const config::settings& settings, bool in_transaction,
+                         config::pool_mode mode = config::pool_mode::session);
 
 /// What a client is told whose session ends by `limit`. client_idle_limit has Pgpool-II's text and
 /// SQLSTATE, idle_in_transaction_timeout PostgreSQL's.

@@ -239,6 +239,29 @@ def test_a_user_whom_auth_query_leaves_out_is_refused_by_every_method(cluster):
             assert "authentication failed" in login_error(gate, dbname=name, user="app", password="first")
 
 
+def test_a_row_of_auth_query_without_a_name_or_with_three_columns_refuses_the_client(cluster):
+    queries = {"nameless": "NULL, rolpassword", "wide": "rolname, rolpassword, 1", "right": "rolname, rolpassword"}
+    with start(cluster, *(on(cluster.primary, name,
+                             f'{LOOKUP} auth_query="SELECT {columns} FROM pg_authid WHERE rolname = $1"')
+                          for name, columns in queries.items())) as gate:
+        assert gate.one("SELECT 1", dbname="right", user="ann", password="first") == 1
+        assert "authentication failed" in login_error(gate, dbname="nameless", user="ann", password="first")
+        assert "FATAL" in login_error(gate, dbname="wide", user="ann", password="first")
+        gate.log.wait_for("auth_query has returned too many columns")
+
+
+def test_a_pause_of_auth_dbname_closes_the_connection_of_the_lookups(cluster):
+    primary = cluster.primary
+    primary.run("CREATE DATABASE directory")
+    with start(cluster, on(primary, "logins", dbname="directory"),
+               on(primary, "shop", f"{LOOKUP} auth_dbname=logins")) as gate, \
+            gate.session(dbname="shop", user="ann", password="first") as client:
+        assert primary.count_backends("datname = 'directory'") == 1
+        Console(gate).ask("PAUSE logins")
+        primary.run("DROP DATABASE directory")  # waits five seconds for other sessions
+        assert client.one("SELECT 1") == 1
+
+
 def test_a_missing_database_does_not_keep_an_old_password_valid(cluster):
     primary = cluster.primary
     with start(cluster, on(primary, "*", f"{LOOKUP} user=bob", dbname="")) as gate, wire.Wire(gate.port) as stranger:
@@ -323,6 +346,45 @@ def test_two_names_of_a_database_have_their_own_settings(cluster):
             gate.session(dbname="one") as one, gate.session(dbname="two") as two:
         for sql in ("SHOW search_path", "RESET ALL; SHOW search_path"):
             assert [one.one(sql), two.one(sql)] == ["a, b", '"$user", public']
+
+
+def test_no_client_goes_on_with_the_settings_of_an_outdated_definition(cluster):
+    def defined(path: str) -> dict:
+        return numbered(*(on(cluster.primary, mode, f"pool_mode={mode} set.search_path={path}") for mode in modes))
+
+    modes = ("transaction", "session")
+    with start(cluster, **defined("old")) as gate, gate.wire(database="transaction") as shared, \
+            gate.wire(database="session") as bound:
+        assert shared.query("BEGIN; SHOW search_path").one == bound.query("SHOW search_path").one == "old"
+        gate.reload(**defined("new"))
+        assert shared.query("COMMIT").tags == ["COMMIT"]
+        assert shared.answer().error["C"] == "57P01"
+        assert bound.query("SHOW search_path").one == "old"  # as its connection has it
+        assert [gate.one("SHOW search_path", dbname=mode) for mode in modes] == ["new", "new"]
+
+
+def test_client_idle_limit_spares_a_client_that_has_a_connection(cluster):
+    with start(cluster, on(cluster.primary, "shop"), on(cluster.primary, "bound", "pool_mode=session"),
+               client_idle_limit=2) as gate, gate.wire(database="bound") as bound, \
+            gate.wire(database="shop") as writer:
+        assert writer.query("BEGIN; SELECT 1").status == "T"
+        with gate.wire(database="shop") as idle:
+            assert idle.answer().error["C"] == "57000"
+        assert writer.query("COMMIT").tags == ["COMMIT"] and bound.query("SELECT 1").one == "1"
+
+
+def test_timeouts_apply_to_a_write_whose_client_has_left(cluster):
+    sql = "INSERT INTO t SELECT 1 FROM pg_sleep(600)"
+    running = f"query = '{sql}' AND state = 'active'"
+    with start(cluster, on(cluster.primary, "shop"), user_definition0="name=postgres query_timeout=3",
+               user_definition1="name=cy transaction_timeout=3") as gate:
+        cluster.primary.run("GRANT INSERT ON t TO cy", dbname="shop")
+        for user, first in (("postgres", "SELECT 1"), ("cy", "BEGIN; SELECT 1")):
+            with gate.wire(database="shop", user=user) as client:
+                client.query(first)
+                client.send(wire.query(sql))
+                harness.wait_until(lambda: cluster.primary.count_backends(running) == 1, "the write runs")
+            wait_for_no_backend(cluster.primary, running)
 
 
 def test_timeouts_end_only_the_sessions_of_their_user(cluster):
