@@ -397,8 +397,7 @@ std::vector<finding> cross_check(const settings& values)
 
 std::vector<diagnostic> warn_if_no_backend(const settings& values, const std::string& file)
 {
-    if (has_managed_cluster(values) || has_only_definitions(values) || values.is_from_pgbouncer_ini)
-        return {};
+    if (has_managed_cluster(values) || has_only_definitions(values)) return {};
     return {{severity::warning, file, 0, "no backend is configured: clients will be refused",
              "Set backend_hostname0 and backend_port0."}};
 }

@@ -97,6 +97,7 @@ bool has_managed_cluster(const settings& values)
 
 bool has_only_definitions(const settings& values)
 {
+    if (values.is_from_pgbouncer_ini) return true;
     return !has_managed_cluster(values) &&
            std::ranges::any_of(values.database_definitions,
                                [](const auto& each) { return each.definition != nullptr; });

@@ -18,7 +18,8 @@ user_definition_ptr user_definition_of(const settings& values, std::string_view 
 
 /// Returns true if there are backends, or backend_discovery may find some.
 bool has_managed_cluster(const settings& values);
-/// Returns true if there are database definitions, and no managed cluster.
+/// Returns true if there are database definitions, and no managed cluster. That always holds for a
+/// pgbouncer.ini, even without names.
 bool has_only_definitions(const settings& values);
 
 /// Derives the settings for the clients of a defined name. They have one backend, and none of the

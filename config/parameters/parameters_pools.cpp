@@ -225,8 +225,8 @@ constexpr parameter pools_rows[] = {
         .ours(),
     row<&settings::transaction_timeout>(
         "transaction_timeout", "0",
-        "Disconnects a client whose transaction block has been open for this long. It is checked "
-        "once a second. 0 disables it.")
+        "Disconnects a client whose transaction, even that of a single statement, has lasted this "
+        "long. It is checked once a second. 0 disables it.")
         .at_reload()
         .ours(),
 };

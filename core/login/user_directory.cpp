@@ -21,6 +21,24 @@ void log_look_up(config::message_level level, std::string_view message, std::str
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
+/// Reads a defined name's result of auth_query as PgBouncer does, where the last row counts, and
+/// may have a password in plain text.
+void adopt_row(user_facts& facts, const user_talk::user_row& row, std::string_view user,
+               const config::database_definition& definition)
+{
+    if (row.name.empty()) return;
+    // PgBouncer would log in as the row's user. That user's password must not open another role.
+    if (row.name != user && definition.user.empty()) {
+        return log_look_up(config::message_level::warning,
+                           "auth_query has returned another user than the client has named",
+                           "The client is rejected.", "Log in with the exact name of the role.");
+    }
+    facts.is_listed = true;
+    if (!row.secret || row.secret->view().empty()) return;
+    facts.credential = credential::of_stored(row.secret->view());
+    if (!facts.credential) facts.credential = credential::of_password(row.secret->view());
+}
+
 bool have_same_lookup(const config::settings& one, const config::settings& other)
 {
     return one.auth_query == other.auth_query && one.auth_query_node == other.auth_query_node &&
@@ -243,11 +261,10 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject&
             facts->has_query_failed = true;
             log_look_up(config::message_level::warning, "auth_query has returned too many columns",
                         "It must return two: the user name and the password.");
-        } else {
-            facts->is_listed = talk.has_row();
-            // As in PgBouncer, a null user name refuses the client of a defined name.
-            if (talk.secret() && (talk.has_row() || !settings_->definition))
-                facts->credential = credential::of_stored(talk.secret()->view());
+        } else if (const auto& definition = settings_->definition) {
+            adopt_row(*facts, talk.last_row(), user.user, *definition);
+        } else if (talk.secret()) {
+            facts->credential = credential::of_stored(talk.secret()->view());
         }
     }
     if (!names_roles_) co_return facts;

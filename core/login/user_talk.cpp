@@ -69,7 +69,8 @@ void user_talk::ask_secret(std::string_view query, std::string_view user)
 {
     subject_ = subject::secret;
     secret_.reset();
-    has_row_ = has_extra_columns_ = false;
+    last_row_ = {};
+    has_extra_columns_ = false;
     ask(query, user);
 }
 
@@ -115,7 +116,8 @@ error_code user_talk::on_row(std::span<const std::byte> body)
         return {};
     }
     // A function with OUT parameters returns a row of nulls for an unknown user.
-    has_row_ = has_row_ || !row[0].is_null;
+    last_row_ = {.name = std::string{row[0].text}, .secret = std::nullopt};
+    if (!row[1].is_null) last_row_.secret.emplace(row[1].text);
     if (!secret_ && !row[1].is_null) secret_.emplace(row[1].text);
     return {};
 }

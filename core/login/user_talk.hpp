@@ -31,8 +31,11 @@ public:
     const std::optional<config::secret>& secret() const { return secret_; }
     const std::vector<std::string>& roles() const { return roles_; }
     const std::vector<role_status>& statuses() const { return statuses_; }
-    /// Returns true if auth_query has returned a row, even one without a password.
-    bool has_row() const { return has_row_; }
+    struct user_row {
+        std::string name;  ///< Empty if it is null, or there is no row.
+        std::optional<config::secret> secret;
+    };
+    const user_row& last_row() const { return last_row_; }
     bool has_extra_columns() const { return has_extra_columns_; }
     /// The server has refused the question.
     bool is_refused() const { return is_refused_; }
@@ -55,7 +58,7 @@ private:
     bool is_status_query_prepared_ = false;
     std::string sqlstate_;  // of the last error
     bool is_refused_ = false;
-    bool has_row_ = false;
+    user_row last_row_;
     bool has_extra_columns_ = false;
     std::optional<config::secret> secret_;
     std::vector<std::string> roles_;

@@ -132,6 +132,13 @@ void process::settle_pauses()
         proxy_->clusters().resume_all();
 }
 
+awaitable<reload_result> process::reload()
+{
+    // PgBouncer's log is rotated by renaming it, and then reloading.
+    if (settings_->is_from_pgbouncer_ini) (void)rotate_log();
+    return reloader_.run();
+}
+
 ha::outcome process::rotate_log()
 {
     if (!settings_->logging_collector) {

@@ -45,7 +45,7 @@ public:
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
     ha::watchdog_report watchdog() const override { return watchdog_report_.get(); }
-    runtime::awaitable<reload_result> reload() override { return reloader_.run(); }
+    runtime::awaitable<reload_result> reload() override;
     runtime::awaitable<ha::outcome> set_pgbouncer_setting(std::string name,
                                                           std::string value) override
     {

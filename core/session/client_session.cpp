@@ -332,9 +332,11 @@ void client_session::check_definition()
     const auto now = config::definition_of(*client.worker.settings, client.login_database());
     const auto* const own = client.login ? client.login->definition.get() : nullptr;
     // A shared connection gets the settings of the session's login, even from a new server.
+    const bool keeps_connection =
+        client.mode == config::pool_mode::session && !client.worker.settings->server_fast_close;
     const auto is_same = [&] {
         return now->name == own->name && now->user == own->user &&
-               (now->settings == own->settings || client.mode == config::pool_mode::session);
+               (now->settings == own->settings || keeps_connection);
     };
     if (now && own ? is_same() : !now && !own) return;
     client.explain_end("The definition of the database has changed. Reconnect to use the new one.");
@@ -352,20 +354,22 @@ void client_session::check_timeouts()
     if ((query_limit.count() == 0 && transaction_limit.count() == 0) || client.is_ending ||
         !session_.has_work())
         return;
-    auto facts = describe();
+    const auto facts = describe();
     // A write outlives its client, and keeps the pool slot. Its time counts from the disconnection.
     const bool is_abandoned = facts.activity == session_activity::leaving &&
                               std::ranges::any_of(session_.checkout.connections, [](auto& server) {
                                   return server->ledger.owes_client_results();
                               });
     if (!client.is_served && !is_abandoned) return;
-    if (is_abandoned && session_.transaction.status() != 'I')
-        facts.transaction_time = facts.state_time;
     // The wait for a connection does not count.
-    if (query_limit.count() > 0 && (facts.statement_node >= 0 || is_abandoned) &&
-        std::min(facts.state_time, facts.hold_time) >= query_limit)
+    const auto query_time = facts.statement_node >= 0 || is_abandoned
+                                ? std::min(facts.state_time, facts.hold_time)
+                                : clock::duration{};
+    if (query_limit.count() > 0 && query_time >= query_limit)
         client.explain_end("The query timeout (query_timeout) has expired.");
-    else if (transaction_limit.count() > 0 && facts.transaction_time >= transaction_limit)
+    // facts.transaction_time begins to count only after the transaction's first request.
+    else if (transaction_limit.count() > 0 &&
+             std::max(facts.transaction_time, query_time) >= transaction_limit)
         client.explain_end("The transaction timeout (transaction_timeout) has expired.");
     else
         return;

@@ -70,9 +70,12 @@ void cluster_context::publish(settings_ptr new_settings)
     note_balance_change();
     rules = std::make_shared<const routing::rules>(routing::make_rules(*settings));
     idle.release_unreserved();
+    if (settings->server_fast_close && before && !before->server_fast_close)
+        worker_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
     if (!settings->definition) return;
     // Clients may have logged in with the old definition since the worker got the new one.
-    if (before->definition && before->definition->user != settings->definition->user)
+    if (before->definition && (before->definition->user != settings->definition->user ||
+                               before->definition->settings != settings->definition->settings))
         worker_.for_each_session_in(*this, [](hosted_session& each) { each.check_definition(); });
     user_settings_.clear();
     std::string hosts;

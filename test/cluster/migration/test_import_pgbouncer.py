@@ -385,6 +385,23 @@ def test_a_pgbouncer_ini_has_its_pid_file_log_and_certificate_logins(cluster):
     assert not (directory / "b.pid").exists()
 
 
+def test_a_reload_reopens_the_log_and_may_remove_the_last_name(cluster):
+    directory, port = harness.make_directory(), harness.hold_port()
+    (directory / "userlist.txt").write_text(userlist(cluster))
+    shop = f"shop = host=127.0.0.1 port={cluster.primary.port}"
+    ini = write_ini(directory, port, shop, "logfile = log\n")
+    with running_from(ini, "log"):
+        text = ini.read_text()
+        (directory / "log").rename(directory / "log.1")
+        ini.write_text(text.replace(shop, ""))
+        assert run_program("reload", "-f", ini).returncode == 0
+        assert "reload is complete" in (directory / "log").read_text()
+        assert "no such database: shop" in login_error(port, "alice", "shop")
+        ini.write_text(text)
+        assert run_program("reload", "-f", ini).returncode == 0
+        assert not login_error(port, "alice", "shop")
+
+
 def test_peer_authentication_admits_the_users_that_the_map_names(cluster):
     directory, port, account = harness.make_directory(), harness.hold_port(), pwd.getpwuid(os.geteuid()).pw_name
     (directory / "userlist.txt").write_text("".join(f'"{each}" "x"\n' for each in ("mapped", "other", "pattern")))

@@ -250,6 +250,28 @@ def test_a_row_of_auth_query_without_a_name_or_with_three_columns_refuses_the_cl
         gate.log.wait_for("auth_query has returned too many columns")
 
 
+def test_the_password_of_one_role_opens_no_other_role(cluster):
+    """The server trusts pgtorii for postgres."""
+    query = f'{LOOKUP} auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = \'ann\' AND $1 <> \'\'"'
+    with start(cluster, on(cluster.primary, "shop", query), on(cluster.primary, "forced", f"{query} user=bob")) as gate:
+        gate.write_files({"pool_hba.conf": "host all all all scram-sha-256\n"})
+        gate.reload()
+        assert gate.one("SELECT current_user", dbname="shop", user="ann", password="first") == "ann"
+        assert "authentication failed" in login_error(gate, dbname="shop", user="postgres", password="first")
+        assert gate.one("SELECT current_user", dbname="forced", user="postgres", password="first") == "bob"
+
+
+def test_the_last_row_of_auth_query_counts_and_may_have_a_plain_password(cluster):
+    rows = {"plain": "($1, 'first')", "last": "($1, 'other'), ($1, 'first')", "revoked": "($1, 'first'), ($1, NULL)",
+            "empty": "($1, '')"}
+    with start(cluster, *(on(cluster.primary, name, f'{LOOKUP} auth_query="VALUES {values}"')
+                          for name, values in rows.items())) as gate:
+        for name in ("plain", "last"):
+            assert gate.one("SELECT current_user", dbname=name, user="ann", password="first") == "ann"
+        for name, password in (("plain", "other"), ("last", "other"), ("revoked", "first"), ("empty", "first")):
+            assert "authentication failed" in login_error(gate, dbname=name, user="ann", password=password)
+
+
 def test_a_pause_of_auth_dbname_closes_the_connection_of_the_lookups(cluster):
     primary = cluster.primary
     primary.run("CREATE DATABASE directory")
@@ -373,13 +395,29 @@ def test_client_idle_limit_spares_a_client_that_has_a_connection(cluster):
         assert writer.query("COMMIT").tags == ["COMMIT"] and bound.query("SELECT 1").one == "1"
 
 
+def test_transaction_timeout_covers_the_request_that_begins_the_transaction(cluster):
+    with start(cluster, on(cluster.primary, "shop"), transaction_timeout=1) as gate:
+        for sql in ("BEGIN; SELECT pg_sleep(600)", "SELECT pg_sleep(600)"):
+            with gate.wire(database="shop") as client:
+                assert "transaction_timeout" in client.query(sql).error["D"]
+
+
+def test_server_fast_close_may_be_turned_on_after_the_change(cluster):
+    with start(cluster, on(cluster.primary, "shop", "set.work_mem=1MB"), on(cluster.primary, "other"),
+               pool_mode="session") as gate, gate.wire(database="shop") as shop, gate.wire(database="other") as other:
+        assert shop.query("SELECT 1").one == other.query("SELECT 1").one == "1"
+        Console(gate).ask("RECONNECT other")
+        gate.reload(server_fast_close="on", **numbered(on(cluster.primary, "shop", "set.work_mem=2MB")))
+        assert shop.answer().error["C"] == other.answer().error["C"] == "57P01"
+
+
 def test_timeouts_apply_to_a_write_whose_client_has_left(cluster):
     sql = "INSERT INTO t SELECT 1 FROM pg_sleep(600)"
     running = f"query = '{sql}' AND state = 'active'"
     with start(cluster, on(cluster.primary, "shop"), user_definition0="name=postgres query_timeout=3",
                user_definition1="name=cy transaction_timeout=3") as gate:
         cluster.primary.run("GRANT INSERT ON t TO cy", dbname="shop")
-        for user, first in (("postgres", "SELECT 1"), ("cy", "BEGIN; SELECT 1")):
+        for user, first in (("postgres", "SELECT 1"), ("cy", "BEGIN; SELECT 1"), ("cy", "SELECT 1")):
             with gate.wire(database="shop", user=user) as client:
                 client.query(first)
                 client.send(wire.query(sql))
