@@ -13,7 +13,6 @@ import web
 from breakages import check_report
 from gate import Gate
 from test_promotion import FAST_FAILOVER
-from test_status_page import browser, log_in
 from test_watchdog import Trio
 from web import Web
 
@@ -87,6 +86,8 @@ def can_log_in(gate: Gate) -> bool:
 
 def test_each_breakage_is_on_the_page_in_status_and_in_an_alert(cluster):
     primary, standby = cluster.servers
+    from test_status_page import browser, log_in  # needs Selenium, unlike the modules that import this one
+
     with Trio(cluster, auto_promote="off", **MONITOR_ROLE) as trio, browser() as page:
         gate = trio.wait_for_leader()
         rest = Web(gate)
