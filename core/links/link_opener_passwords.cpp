@@ -37,10 +37,11 @@ bool link_opener::is_password_rejected() const
 }
 
 /// Reconnects with the old password if the new one was rejected. pool_passwd may have changed
-/// before the server has, or before a standby has replayed the change.
+/// before the server has, or before a standby has replayed the change. A defined name may have
+/// moved to a server that must not see the old one.
 bool link_opener::retry_with_previous_password()
 {
-    if (!secrets_.previous || !is_password_rejected()) return false;
+    if (!secrets_.previous || home_.settings->definition || !is_password_rejected()) return false;
     if (!newest_password_) {
         runtime::log::write(
             config::message_level::log, {.process_kind = "CHILD"},

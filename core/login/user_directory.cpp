@@ -233,6 +233,11 @@ awaitable<user_facts_ptr> user_directory::look_up(const subject& user)
         facts->is_whole = facts->knows_roles = false;
         facts->has_query_failed = true;
     }
+    // The error may be how the query of a defined name locks a user out.
+    if (facts && facts->has_query_failed && settings_->definition) {
+        known_.erase(user);
+        co_return facts;
+    }
     const bool is_answered = facts && facts->is_whole;
     if (known && !is_answered) co_return known;
     if (is_answered) remember(user, facts);
@@ -251,8 +256,8 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject&
         talk.ask_secret(settings_->auth_query, user.user);
         if (!co_await converse(with)) co_return nullptr;
         if (talk.is_refused()) {
-            facts->is_whole = false;
-            facts->has_query_failed = !talk.is_user_unknown();
+            facts->is_whole = talk.is_user_unknown();
+            facts->has_query_failed = !facts->is_whole;
             log_look_up(config::message_level::warning, "auth_query failed on the server",
                         server_error(),
                         "Users that are not in pool_passwd are rejected. Run pgtorii check.");

@@ -365,11 +365,15 @@ void client_session::check_timeouts()
     const auto query_time = facts.statement_node >= 0 || is_abandoned
                                 ? std::min(facts.state_time, facts.hold_time)
                                 : clock::duration{};
+    // facts.transaction_time begins to count only after the transaction's first request, which may
+    // be a pipeline that waits for its client.
+    const auto request_time = session_.transaction.is_in_request()
+                                  ? std::min(session_.now() - client.state_since, facts.hold_time)
+                                  : query_time;
     if (query_limit.count() > 0 && query_time >= query_limit)
         client.explain_end("The query timeout (query_timeout) has expired.");
-    // facts.transaction_time begins to count only after the transaction's first request.
     else if (transaction_limit.count() > 0 &&
-             std::max(facts.transaction_time, query_time) >= transaction_limit)
+             std::max(facts.transaction_time, request_time) >= transaction_limit)
         client.explain_end("The transaction timeout (transaction_timeout) has expired.");
     else
         return;

@@ -304,6 +304,7 @@ task<bool> client_login::check_externally(login_rules_ptr rules, const config::h
 task<std::optional<user_facts>> client_login::look_up_user(const login_rules& rules)
 {
     user_facts found{.credential = rules.find(client_.user()), .roles = {}};
+    stored_credential_ = found.credential;
     const bool has_question = !found.credential && !client_.settings->auth_query.empty();
     if (!has_question && !(rules.names_roles && can_look_up_roles(client_))) co_return found;
     if (const auto& disabled = worker_.disabled_databases;

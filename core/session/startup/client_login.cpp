@@ -64,6 +64,11 @@ task<bool> client_login::log_in()
     const bool is_for_console = client_.wants_console();
     if (!co_await (is_for_console ? authenticate_for_console(asked) : authenticate(asked)))
         co_return false;
+    if (is_entry_revoked(asked.user)) {
+        co_await refuse_login(protocol::password_failed(asked.user),
+                              "the user's password was changed or removed during the login");
+        co_return false;
+    }
     if (client_.is_defined()) client_.refresh_settings();  // for the timeouts of its user
     client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
     worker_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
@@ -452,6 +457,16 @@ bool client_login::admit(const welcome& told, const cancel_key& key,
     else
         send_startup_messages(told, key, notices);
     return !client_.is_over();
+}
+
+/// Returns true if a reload has changed the entry by which the client was challenged. As in
+/// PgBouncer, that counts for a defined name, and for the console of a pgbouncer.ini.
+bool client_login::is_entry_revoked(std::string_view user) const
+{
+    if (!stored_credential_ || !(client_.is_defined() || client_.settings->is_from_pgbouncer_ini))
+        return false;
+    const auto current = worker_.login->find(user);
+    return !current || current->fingerprint() != stored_credential_->fingerprint();
 }
 
 /// As in PgBouncer, the client limits of a pgbouncer.ini cover the console's stats_users.

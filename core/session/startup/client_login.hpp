@@ -96,6 +96,7 @@ private:
     bool finish_login_with_connection(const cancel_key& key);
     bool admit(const welcome& startup, const cancel_key& key, std::span<const std::byte> notices);
     runtime::task<> join_current_pool();
+    bool is_entry_revoked(std::string_view user) const;
     bool is_limited_console_client() const;
     bool count_client();
     void enter_console(const cancel_key& key);
@@ -188,6 +189,7 @@ private:
     worker_context& worker_;
     checkout& checkout_;
     std::optional<login_queue::entry> queued_;
+    credential_ptr stored_credential_;  // the entry of pool_passwd at the time of the challenge
     /// The reported values of the movable parameters, if the session is to use the common pool.
     std::optional<protocol::startup_parameters> moved_values_;
     client_wait wait_{client_};

@@ -272,6 +272,46 @@ def test_the_last_row_of_auth_query_counts_and_may_have_a_plain_password(cluster
             assert "authentication failed" in login_error(gate, dbname=name, user="ann", password=password)
 
 
+def test_an_error_of_auth_query_does_not_keep_a_password_valid(cluster):
+    cluster.primary.run("CREATE TABLE members (name text, is_banned bool);" """
+        CREATE FUNCTION member(INOUT who text, OUT secret text) LANGUAGE plpgsql AS $$ DECLARE banned bool; BEGIN
+            SELECT is_banned, rolpassword INTO STRICT banned, secret FROM members, pg_authid
+                WHERE name = who AND rolname = who;
+            IF banned THEN RAISE 'banned'; END IF;
+        END $$""")
+    sql = "SELECT * FROM member($1)"
+    with start(cluster, on(cluster.primary, "postgres", f'{LOOKUP} auth_query="{sql}"', dbname="")) as defined, \
+            start(cluster, is_managed=True, auth_user="postgres", auth_dbname="postgres", auth_query=sql) as managed:
+        for gate, revocation in ((managed, "TRUNCATE members"), (defined, "TRUNCATE members"),
+                                 (defined, "UPDATE members SET is_banned = true")):
+            cluster.primary.run("TRUNCATE members; INSERT INTO members VALUES ('ann', false)")
+            assert gate.one("SELECT 1", user="ann", password="first") == 1
+            cluster.primary.run(revocation)
+            assert "FATAL" in login_error(gate, user="ann", password="first")
+
+
+def test_a_replaced_server_password_is_not_tried_again(cluster):
+    with start(cluster, on(cluster.primary, "shop", "user=app"), passwords="server_user/app:TEXTfirst\n") as gate:
+        assert gate.one("SELECT current_user", dbname="shop") == "app"
+        gate.write_files({"pool_passwd": "server_user/app:TEXTmistyped\n"})
+        gate.reload()
+        Console(gate).ask("RECONNECT shop")
+        assert "password authentication failed" in login_error(gate, dbname="shop")
+
+
+def test_a_password_that_is_removed_during_a_login_admits_no_client(cluster):
+    with start(cluster, on(cluster.primary, "shop"), passwords="bob:TEXTfirst\ncy:TEXTfirst\n") as gate:
+        gate.write_files({"pool_hba.conf": "host all all all password\n"})
+        gate.reload()
+        with wire.Wire(gate.port) as removed, wire.Wire(gate.port) as kept:
+            for client, user in ((removed, "bob"), (kept, "cy")):
+                assert client.send(wire.start_up(user=user, database="shop")).answer(until="R").kinds == "R"
+            gate.write_files({"pool_passwd": "cy:TEXTfirst\n"})
+            gate.reload()
+            errors = [each.ask(wire.message(b"p", b"first\0")).error for each in (removed, kept)]
+            assert errors[0]["C"] == "28P01" and not errors[1], errors
+
+
 def test_a_pause_of_auth_dbname_closes_the_connection_of_the_lookups(cluster):
     primary = cluster.primary
     primary.run("CREATE DATABASE directory")
@@ -397,9 +437,10 @@ def test_client_idle_limit_spares_a_client_that_has_a_connection(cluster):
 
 def test_transaction_timeout_covers_the_request_that_begins_the_transaction(cluster):
     with start(cluster, on(cluster.primary, "shop"), transaction_timeout=1) as gate:
-        for sql in ("BEGIN; SELECT pg_sleep(600)", "SELECT pg_sleep(600)"):
+        unfinished = wire.parse("INSERT INTO t VALUES (5)") + wire.bind() + wire.execute() + wire.FLUSH
+        for request in (wire.query("BEGIN; SELECT pg_sleep(600)"), wire.query("SELECT pg_sleep(600)"), unfinished):
             with gate.wire(database="shop") as client:
-                assert "transaction_timeout" in client.query(sql).error["D"]
+                assert "transaction_timeout" in client.send(request).answer().error["D"]
 
 
 def test_server_fast_close_may_be_turned_on_after_the_change(cluster):
