@@ -110,6 +110,7 @@ public:
         if (!cluster.can_read_passwords) return;
         set("auth_query", fmt::format("SELECT * FROM {}.secret_of($1)", cluster.role),
             "setup.sql creates it");
+        set("auth_query_exact_user", "on");
         set("auth_user", cluster.role);
         set("auth_dbname", where.login.database);
     }

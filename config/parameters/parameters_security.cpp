@@ -73,6 +73,12 @@ constexpr parameter authentication_rows[] = {
         .range(-1, 127)
         .at_reload()
         .ours(),
+    row<&settings::auth_query_exact_user>(
+        "auth_query_exact_user", "off",
+        "Ignores a password that auth_query returns with another name than the client has given. "
+        "If off, a query that matches inexactly lets the password of one role open another.")
+        .at_reload()
+        .ours(),
     row<&settings::auth_cache_expire>(
         "auth_cache_expire", "1min",
         "How long a server's acceptance of a login is cached, and how long a result of auth_query "

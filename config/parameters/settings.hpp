@@ -499,6 +499,7 @@ struct settings {
     std::string auth_password;
     std::string auth_dbname;
     int auth_query_node{};
+    bool auth_query_exact_user{};
     std::chrono::seconds auth_cache_expire{};
     std::chrono::seconds role_check_period{};
     std::chrono::seconds lockout_grace_period{};

@@ -21,6 +21,15 @@ void log_look_up(config::message_level level, std::string_view message, std::str
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
+constexpr std::string_view other_user_message =
+    "auth_query has returned another user than the client has named";
+
+void log_other_user()
+{
+    log_look_up(config::message_level::warning, other_user_message, "The client is rejected.",
+                "Log in with the exact name of the role.");
+}
+
 /// Reads a defined name's result of auth_query as PgBouncer does, where the last row counts, and
 /// may have a password in plain text.
 void adopt_row(user_facts& facts, const user_talk::user_row& row, std::string_view user,
@@ -28,11 +37,7 @@ void adopt_row(user_facts& facts, const user_talk::user_row& row, std::string_vi
 {
     if (row.name.empty()) return;
     // PgBouncer would log in as the row's user. That user's password must not open another role.
-    if (row.name != user && definition.user.empty()) {
-        return log_look_up(config::message_level::warning,
-                           "auth_query has returned another user than the client has named",
-                           "The client is rejected.", "Log in with the exact name of the role.");
-    }
+    if (row.name != user && definition.user.empty()) return log_other_user();
     facts.is_listed = true;
     if (!row.secret || row.secret->view().empty()) return;
     facts.credential = credential::of_stored(row.secret->view());
@@ -79,6 +84,7 @@ void user_directory::reconfigure(const settings_ptr& settings, bool names_roles)
 {
     is_channel_outdated_ = is_looking_up_ && have_same_lookup(*settings_, *settings);
     settings_ = settings;
+    has_warned_of_name_ = false;
     names_roles_ = names_roles;
     for (auto& [user, known] : known_) known.asked_at = clock::time_point::min();
     if (!is_channel_outdated_) close_channel();
@@ -268,8 +274,9 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject&
                         "It must return two: the user name and the password.");
         } else if (const auto& definition = settings_->definition) {
             adopt_row(*facts, talk.last_row(), user.user, *definition);
-        } else if (talk.secret()) {
-            facts->credential = credential::of_stored(talk.secret()->view());
+        } else if (const auto& row = talk.first_row_with_secret();
+                   row.secret && accepts_name(row.name, user.user)) {
+            facts->credential = credential::of_stored(row.secret->view());
         }
     }
     if (!names_roles_) co_return facts;
@@ -288,6 +295,24 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject&
     facts->is_whole = facts->is_whole && facts->knows_roles;
     facts->roles = talk.roles();
     co_return facts;
+}
+
+/// Returns true if the managed cluster may use the password that auth_query has returned with that
+/// name. Existing queries may return anything in that column.
+bool user_directory::accepts_name(std::string_view returned, std::string_view user)
+{
+    if (returned == user) return true;
+    if (settings_->auth_query_exact_user) {
+        log_other_user();
+        return false;
+    }
+    if (!std::exchange(has_warned_of_name_, true)) {
+        log_look_up(config::message_level::warning, other_user_message,
+                    "The password is used. It may belong to another role than the client gets.",
+                    "Make auth_query return the name in its first column, and set "
+                    "auth_query_exact_user = on.");
+    }
+    return true;
 }
 
 /// The servers that may know the users, in the order in which they are tried: the primary first.

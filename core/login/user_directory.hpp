@@ -115,6 +115,7 @@ private:
 
     runtime::awaitable<user_facts_ptr> look_up(const subject& user);
     runtime::awaitable<std::shared_ptr<user_facts>> ask_server(const subject& user);
+    bool accepts_name(std::string_view returned, std::string_view user);
     runtime::awaitable<bool> open_channel();
     runtime::awaitable<bool> open_channel_to(int node);
     runtime::awaitable<bool> open_channel_to(ha::node_view node);
@@ -137,6 +138,7 @@ private:
     std::string database_;       // see subject; of the connection and of the running lookup
     bool may_linger_ = true;
     bool is_login_rejected_ = false;  // in the running lookup
+    bool has_warned_of_name_ = false;  // since the last reload
     bool is_stalled_ = false;
     bool is_looking_up_ = false;
     bool is_channel_outdated_ = false;  // by a reload during the running lookup

@@ -68,7 +68,7 @@ void user_talk::ask(std::string_view query, std::string_view user)
 void user_talk::ask_secret(std::string_view query, std::string_view user)
 {
     subject_ = subject::secret;
-    secret_.reset();
+    first_row_with_secret_ = {};
     last_row_ = {};
     has_extra_columns_ = false;
     ask(query, user);
@@ -118,14 +118,15 @@ error_code user_talk::on_row(std::span<const std::byte> body)
     // A function with OUT parameters returns a row of nulls for an unknown user.
     last_row_ = {.name = std::string{row[0].text}, .secret = std::nullopt};
     if (!row[1].is_null) last_row_.secret.emplace(row[1].text);
-    if (!secret_ && !row[1].is_null) secret_.emplace(row[1].text);
+    if (!first_row_with_secret_.secret && last_row_.secret)
+        first_row_with_secret_ = {.name = last_row_.name, .secret = last_row_.secret->copy()};
     return {};
 }
 
 void user_talk::on_refusal()
 {
     is_refused_ = true;
-    secret_.reset();
+    first_row_with_secret_ = {};
     roles_.clear();
     statuses_.clear();
 }

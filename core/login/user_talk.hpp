@@ -27,8 +27,6 @@ public:
     /// Needs no privileges. statuses() has the results in the same order.
     void ask_statuses(std::span<const role_login> logins);
 
-    /// The first row's second column. Nothing: no such user, or he has no password.
-    const std::optional<config::secret>& secret() const { return secret_; }
     const std::vector<std::string>& roles() const { return roles_; }
     const std::vector<role_status>& statuses() const { return statuses_; }
     struct user_row {
@@ -36,6 +34,8 @@ public:
         std::optional<config::secret> secret;
     };
     const user_row& last_row() const { return last_row_; }
+    /// Returns the first row that has a password, or an empty one.
+    const user_row& first_row_with_secret() const { return first_row_with_secret_; }
     bool has_extra_columns() const { return has_extra_columns_; }
     /// The server has refused the question.
     bool is_refused() const { return is_refused_; }
@@ -60,7 +60,7 @@ private:
     bool is_refused_ = false;
     user_row last_row_;
     bool has_extra_columns_ = false;
-    std::optional<config::secret> secret_;
+    user_row first_row_with_secret_;
     std::vector<std::string> roles_;
     std::vector<role_status> statuses_;
 };

@@ -138,6 +138,21 @@ def test_auth_query_by_the_function_of_the_manual(cluster):
         cluster.run("ALTER ROLE salted VALID UNTIL 'infinity'")
 
 
+def test_the_password_of_one_role_opens_no_other(cluster):
+    cluster.run("""CREATE ROLE ann LOGIN PASSWORD 'right'; CREATE ROLE "Ann" LOGIN SUPERUSER PASSWORD 'other'""")
+    for server in cluster.servers:
+        with (server.directory / "pg_hba.conf").open("a") as file:
+            file.write('host all ann,"Ann" 127.0.0.1/32 trust\n')
+        server.run("SELECT pg_reload_conf()")
+    with Gate(cluster, files={"pool_hba.conf": "host all postgres all trust\nhost all all all scram-sha-256\n"},
+              enable_pool_hba="on", auth_delay=0,
+              auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = lower($1)") as gate:
+        assert outcome(gate, "Ann", "right") == "", "an unchanged configuration refuses nothing"
+        gate.log.wait_for("auth_query_exact_user = on")
+        gate.reload(auth_query_exact_user="on")
+        assert [outcome(gate, user, "right") for user in ("Ann", "ann")] == ["28P01", ""]
+
+
 def test_a_typed_password_is_judged_by_a_server(cluster):
     with Gate(cluster, files={"pool_hba.conf": HBA}, enable_pool_hba="on", auth_delay=0) as gate:
         check_passwords(gate, "typed")
