@@ -222,16 +222,17 @@ void cluster_set::set_paused(const std::string& name, bool is_paused)
     publish_paused();
 }
 
-void cluster_set::resume_all()
+void cluster_set::resume_managed()
 {
-    if (!std::exchange(paused_, {}).empty()) publish_paused();
+    pauses_managed_ = false;
+    if (!paused_.empty()) publish_paused();
 }
 
 void cluster_set::publish_paused()
 {
     std::set<std::string> managed;
     for (const auto& name : paused_) {
-        if (name.empty() || !config::definition_of(*process_.settings, name))
+        if (pauses_managed_ && (name.empty() || !config::definition_of(*process_.settings, name)))
             managed.insert(pool_name_of(name));
     }
     managed_.set_paused(shared_names(std::move(managed)));

@@ -32,7 +32,8 @@ public:
     /// Does that, and returns when it has been posted to the workers.
     runtime::awaitable<> update_defined();
     void sweep(clock::time_point now);
-    void resume_all();
+    /// Ends the pauses of the managed cluster for good, also that of all names.
+    void resume_managed();
     runtime::awaitable<> stop_monitoring();
     /// Call it when the workers have stopped, and their sessions are destroyed.
     void destroy_contexts();
@@ -69,6 +70,7 @@ private:
     std::map<std::string, std::unique_ptr<defined_cluster>> defined_;
     std::set<std::string> paused_;  // as the administrator has named them
     std::set<std::string> disabled_;
+    bool pauses_managed_ = true;
     bool is_stopped_ = false;
 };
 

@@ -115,21 +115,11 @@ void process::stop(stop_mode mode)
 {
     const bool is_first = !shutdown_.mode;
     if (is_first) notify_service_manager("STOPPING=1");
-    if (is_first && proxy_) settle_pauses();
+    if (is_first && proxy_) proxy_->begin_shutdown();
     if (mode > shutdown_.mode) shutdown_ = {mode, clock::now()};
     if (handover()) handover()->update();
     if (watchdog_ && mode == stop_mode::immediate) watchdog_->stop_alone();
     if (is_first) tasks_.spawn([this] { return shut_down(); });
-}
-
-/// A shutdown accepts no console client that could end a pause. PgBouncer's operators rely on a
-/// paused server getting no request, so there the waiting sessions end instead.
-void process::settle_pauses()
-{
-    if (settings_->is_from_pgbouncer_ini)
-        proxy_->stop_as_pgbouncer();
-    else
-        proxy_->clusters().resume_all();
 }
 
 awaitable<reload_result> process::reload()

@@ -77,7 +77,6 @@ private:
                                             std::optional<runtime::tls_contexts> tls);
     void on_signal(signal_request request, int signal_number);
     void pause_by_signal(bool pauses);
-    void settle_pauses();
     runtime::awaitable<> report_suppressed_messages();
     runtime::awaitable<> shut_down();
 

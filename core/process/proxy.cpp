@@ -188,9 +188,10 @@ void proxy::set_draining(bool is_draining)
     if (handover_) handover_->update();
 }
 
-void proxy::stop_as_pgbouncer()
+void proxy::begin_shutdown()
 {
-    services_.stops_as_pgbouncer = true;
+    clusters_->resume_managed();
+    services_.is_stopping = true;
     on_each_worker([](worker_context& home) {
         home.for_each_session([](hosted_session& each) { each.on_view_changed(); });
     });

@@ -52,8 +52,9 @@ public:
     std::vector<std::string> unresolved_peers() const;
     ha::availability availability() const;
     void set_draining(bool is_draining);
-    /// Sets process_services::stops_as_pgbouncer, and ends the sessions that a pause holds.
-    void stop_as_pgbouncer();
+    /// A shutdown accepts no console client that could end a pause, so the managed cluster resumes.
+    /// The servers of a defined name may be half-way through a move: its waiting sessions end.
+    void begin_shutdown();
 
     /// Starts the workers. Call it before the watchdog is started, and start_serving() after.
     void start_workers();

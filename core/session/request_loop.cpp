@@ -52,7 +52,8 @@ task<bool> serve_request(session_state& session, request_framing framing)
 /// As in PgBouncer, a shutdown waits for a client that has a connection in session pooling.
 bool outlasts_shutdown(const session_state& session)
 {
-    return session.client.worker.services.stops_as_pgbouncer &&
+    return session.client.worker.services.is_stopping &&
+           session.client.settings->is_from_pgbouncer_ini &&
            session.client.mode == config::pool_mode::session &&
            !session.checkout.connections.empty();
 }

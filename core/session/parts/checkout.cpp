@@ -533,10 +533,12 @@ bool checkout::has_replaced_connection() const
 task<> checkout::wait_for_resume()
 {
     begin_hold(cluster_->loop.now());
-    const auto& is_final = client_.worker.services.stops_as_pgbouncer;
-    co_await client_.wait_until([&] { return !is_blocked_by_pause() || is_final; },
+    const auto is_final = [this] {
+        return client_.is_defined() && client_.worker.services.is_stopping;
+    };
+    co_await client_.wait_until([&] { return !is_blocked_by_pause() || is_final(); },
                                 {.ends_at = interruption::cancel, .watches_view = true});
-    if (is_final && is_blocked_by_pause()) client_.terminate();
+    if (is_final() && is_blocked_by_pause()) client_.terminate();
     end_hold();
     follow_definition();
 }

@@ -114,9 +114,8 @@ struct process_services {
     cancel_forwarder* peers = nullptr;
     /// The process is shutting down, and listens only for cancel requests.
     std::atomic<bool> refuses_logins{false};
-    /// The process is shutting down by PgBouncer's rules: it ends the sessions that a pause would
-    /// hold, and waits for those of session pooling.
-    std::atomic<bool> stops_as_pgbouncer{false};
+    /// A shutdown has been requested, so nobody will end the pause of a defined name.
+    std::atomic<bool> is_stopping{false};
 };
 
 /// The sessions of one worker, and what they share whichever cluster they use. See cluster_context

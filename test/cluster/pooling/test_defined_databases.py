@@ -443,6 +443,27 @@ def test_transaction_timeout_covers_the_request_that_begins_the_transaction(clus
                 assert "transaction_timeout" in client.send(request).answer().error["D"]
 
 
+def test_a_shutdown_resumes_only_the_managed_cluster(cluster):
+    with other_cluster() as other:
+        for pauses in (["PAUSE"], ["PAUSE crm", "PAUSE postgres"]):
+            with start(cluster, on(other, "crm"), is_managed=True) as gate, gate.wire() as managed, \
+                    gate.wire(database="crm") as defined:
+                console = Console(gate)
+                for pause in pauses:
+                    console.ask(pause)
+                managed.send(wire.query("SELECT 1"))
+                defined.send(wire.query("INSERT INTO t VALUES (1)"))
+                harness.wait_until(lambda: sum(int(row["cl_waiting"]) for row in console.ask("SHOW POOLS")) == 2,
+                                   "both clients wait")
+                console.connection.close()
+                gate.process.terminate()
+                assert defined.answer(until="E").error["C"] == "57P01"
+                assert managed.answer().one == "1"
+                managed.close()
+                harness.wait_for_end(gate.process)
+            assert other.one("SELECT count(*) FROM t", dbname="shop") == 0
+
+
 def test_server_fast_close_may_be_turned_on_after_the_change(cluster):
     with start(cluster, on(cluster.primary, "shop", "set.work_mem=1MB"), on(cluster.primary, "other"),
                pool_mode="session") as gate, gate.wire(database="shop") as shop, gate.wire(database="other") as other:
