@@ -62,8 +62,9 @@ class Balancer(Relay):
 
 
 @contextlib.contextmanager
-def targets_of(cluster, other: harness.Server):
-    """The hosts of a list have one port, so they are relays on different loopback addresses."""
+def targets_of(cluster, other: harness.Server, seed: int):
+    """The hosts of a list have one port, so they are relays on different loopback addresses. Every fourth file has only
+    the usual layout with HAProxy: the primary, and one address for the standbys."""
     def direct(server: harness.Server, is_writable: bool) -> Target:
         return Target(f"host=127.0.0.1 port={server.port}", (server.port,), is_writable)
 
@@ -75,10 +76,13 @@ def targets_of(cluster, other: harness.Server):
 
     with contextlib.ExitStack() as stack:
         balancer = stack.enter_context(Balancer(cluster.standbys))
-        yield [*[direct(cluster.primary, is_writable=True)] * 3, direct(other, is_writable=True),
-               direct(cluster.standbys[0], is_writable=False), host_list(cluster.standbys),
-               host_list([other, cluster.primary]),
-               Target(f"host=127.0.0.1 port={balancer.port}", tuple(each.port for each in cluster.standbys))]
+        primary = direct(cluster.primary, is_writable=True)
+        balanced = Target(f"host=127.0.0.1 port={balancer.port}", tuple(each.port for each in cluster.standbys))
+        if seed % 4 == 1:
+            yield [primary, balanced] * 2
+        else:
+            yield [*[primary] * 3, direct(other, is_writable=True), direct(cluster.standbys[0], is_writable=False),
+                   host_list(cluster.standbys), host_list([other, cluster.primary]), balanced]
 
 
 class Turnstile:
@@ -113,6 +117,7 @@ class Load:
         self._origins: list[tuple[Client, tuple]] = []
         self._served: list[Client] = []
         self._failures: list[str] = []
+        self._wrong_counts: list[str] = []
         self._may_go_on = threading.Event()
         self._threads = [threading.Thread(target=self._run_client, args=(each,), daemon=True) for each in file.clients]
 
@@ -142,7 +147,7 @@ class Load:
                 self._may_go_on.set()
         for thread in self._threads:
             thread.join()
-        assert not self._failures, self._failures[0]
+        assert not (found := self._wrong_counts + self._failures[:1]), "\n".join(found)
         origins = defaultdict(set)
         for client, origin in self._origins:
             origins[client].add(origin)
@@ -175,23 +180,20 @@ class Load:
 
     def _settle(self, observe, console: wire.Wire, when: str) -> None:
         """Waits until the connections in use are as many as the limits allow and the console shows all other clients
-        as waiting, then checks that this lasts. `observe` returns the clients with a connection, and those waiting."""
-        def problems() -> list[str]:
-            assert not self._failures, self._failures[0]
+        as waiting, then checks that this lasts. `observe` returns the clients with a connection, and those waiting.
+        The load goes on after a wrong count, which would otherwise hide a wrong row."""
+        give_up = time.monotonic() + harness.WAIT_LIMIT * 0.75  # before a waiting client's socket times out
+        count = 0
+        while count < SETTLED_CHECKS and not self._failures:
             holders, waiters = observe()
-            # No holder gives its connection up here, so an excess is final.
-            assert not (excesses := self._file.excesses(holders)), f"while {when}: {'; '.join(excesses)}"
-            found = self._file.needless_waits(holders, waiters)
+            excesses = self._file.excesses(holders)  # final, since no holder gives its connection up here
+            found = excesses + self._file.needless_waits(holders, waiters)
             shown = sum(int(row[3]) for row in console.query("SHOW POOLS").rows)
             if shown != len(waiters):
                 found.append(f"{len(waiters)} clients wait, but cl_waiting adds up to {shown}")
-            return found
-
-        give_up = time.monotonic() + harness.WAIT_LIMIT * 0.75  # before a waiting client's socket times out
-        count = 0
-        while count < SETTLED_CHECKS:
-            found = problems()
-            assert not found or time.monotonic() < give_up, f"while {when}: {'; '.join(found)}"
+            if excesses or (found and time.monotonic() >= give_up):
+                self._wrong_counts.append(f"while {when}: {'; '.join(found)}")
+                return
             count = 0 if found else count + 1
             time.sleep(0.05)
 
@@ -254,7 +256,7 @@ def test_random_files_mean_the_same_as_to_pgbouncer(cluster):
         cluster.standbys[1].pause_replay()
         turnstile = Turnstile([*cluster.servers, other.primary], stack)
         for seed in range(FIRST_SEED, FIRST_SEED + FILE_COUNT):
-            with targets_of(cluster, other.primary) as targets:
+            with targets_of(cluster, other.primary, seed) as targets:
                 file = RandomFile(seed, version, targets)
                 try:
                     theirs = routes_through(with_pgbouncer, file, turnstile)
