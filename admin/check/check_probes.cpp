@@ -50,10 +50,9 @@ constexpr std::size_t tested_password_count_max = 200;
 
 std::optional<bool> bool_column(const ha::sql_connection& connection, std::size_t column)
 {
-    const auto& row = connection.row();
-    if (!connection.cause().empty() || column >= row.size()) return std::nullopt;
-    if (row[column] == "t") return true;
-    if (row[column] == "f") return false;
+    const auto value = connection.row()[column].text;
+    if (value == "t") return true;
+    if (value == "f") return false;
     return std::nullopt;
 }
 

@@ -19,7 +19,8 @@ Usage:
   pgtorii init [OPTION]... CONNINFO
 
 CONNINFO is a libpq connection string, such as "host=db1 user=postgres" or postgresql://postgres@db1. The password
-is taken from it, from PGPASSWORD or from ~/.pgpass, or else prompted for; it is not stored.
+is taken from it, from PGPASSWORD or from ~/.pgpass, or else prompted for; it is not stored. Service files and
+libpq's environment variables apply. A demand that cannot be met, such as channel_binding=require, is an error.
 
 Options:
   -D, --directory=DIR          output directory, created if necessary (default: current directory)

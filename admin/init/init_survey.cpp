@@ -16,6 +16,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <filesystem>
 #include <optional>
 #include <sys/stat.h>
@@ -27,14 +28,14 @@ namespace {
 
 constexpr std::chrono::seconds server_timeout{10};
 
-/// Lists the physical standbys, one per line: address, tab, name. A logical WAL sender is excluded
+/// Lists the address and name of each physical standby. A logical WAL sender is excluded
 /// because it has a database, and a base backup because it is not streaming.
 constexpr const char* receivers_sql =
-    "SELECT pg_catalog.string_agg(COALESCE(r.client_hostname, pg_catalog.host(r.client_addr), '')"
-    " || E'\\t' || r.application_name, E'\\n' ORDER BY r.application_name, r.client_addr)"
+    "SELECT COALESCE(r.client_hostname, pg_catalog.host(r.client_addr)), r.application_name"
     " FROM pg_catalog.pg_stat_replication r JOIN pg_catalog.pg_stat_activity a USING (pid)"
     " WHERE a.datname IS NULL AND r.state IN ('streaming', 'catchup')"
-    " AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal', 'barman_receive_wal')";
+    " AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal', 'barman_receive_wal')"
+    " ORDER BY r.application_name, r.client_addr";
 
 constexpr const char* settings_sql =
     "SELECT pg_catalog.current_setting('ssl'), pg_catalog.current_setting('is_superuser'),"
@@ -71,6 +72,9 @@ constexpr const char* unused_role_name_sql =
     " AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace"
     " WHERE nspname IN (name, name || '_rejoin')) ORDER BY n LIMIT 1";
 
+using text_row = std::array<std::string, 4>;
+using text_rows = std::vector<text_row>;
+
 /// Runs queries on servers, each on a new connection.
 class server_access {
 public:
@@ -91,13 +95,18 @@ public:
         });
     }
 
-    /// Returns the last row of the result, resized to four columns.
-    std::vector<std::string> ask(const address& at, const std::string& sql) const
+    /// Returns the rows of the result, with four columns each. NULL is an empty string.
+    text_rows ask_for_rows(const address& at, const std::string& sql) const
     {
-        auto row = run_blocking<std::vector<std::string>>(
+        return run_blocking<text_rows>(
             [&](runtime::executor executor) { return run_query(executor, at, sql); });
-        row.resize(4);
-        return row;
+    }
+
+    /// Returns the last such row, or an empty one.
+    text_row ask(const address& at, const std::string& sql) const
+    {
+        auto rows = ask_for_rows(at, sql);
+        return rows.empty() ? text_row{} : std::move(rows.back());
     }
 
     /// Polls until the query returns a row. Ignores errors and timeouts, because the subsequent
@@ -123,14 +132,19 @@ private:
         return node;
     }
 
-    runtime::awaitable<std::vector<std::string>>
-    run_query(runtime::executor executor, const address& at, const std::string& sql) const
+    runtime::awaitable<text_rows> run_query(runtime::executor executor, const address& at,
+                                            const std::string& sql) const
     {
         ha::sql_connection connection(executor, node_at(at), tls_, server_timeout);
         co_await connection.ask(sql);
         if (!connection.cause().empty())
             throw failure{fmt::format("{}: {}", at.text(), config::printable(connection.cause()))};
-        co_return connection.row();
+        text_rows rows;
+        for (const auto& row : connection.rows()) {
+            auto& texts = rows.emplace_back();
+            for (std::size_t i = 0; i < texts.size(); ++i) texts[i] = row[i].text;
+        }
+        co_return rows;
     }
 
     const target& where_;
@@ -387,7 +401,7 @@ private:
     void add_receivers_of(std::size_t sender)
     {
         const auto from = survey_.servers[sender].where;
-        const auto lines = servers_.ask(from, receivers_sql)[0];
+        const auto receivers = servers_.ask_for_rows(from, receivers_sql);
         const auto& rows = server_details_[sender].facts.receivers;
         if (std::ranges::any_of(rows, [](const auto& each) { return each.state.empty(); })) {
             survey_.warnings.push_back(
@@ -395,11 +409,7 @@ private:
                             "superuser or a member of pg_monitor, or specify them with --standby",
                             config::in_quotes(where_.login.user), from.text()));
         }
-        for (std::string_view rest = lines; !rest.empty();) {
-            const auto line = rest.substr(0, rest.find('\n'));
-            rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-            add_receiver(line.substr(0, line.find('\t')), line.substr(line.find('\t') + 1), sender);
-        }
+        for (const auto& each : receivers) add_receiver(each[0], each[1], sender);
     }
 
     void add_receiver(std::string_view host, std::string_view name, std::size_t sender)

@@ -4,34 +4,17 @@
 #include "admin/pcp_client/pcp_client_password.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/text/text.hpp"
-#include "ha/client/conninfo.hpp"
+#include "ha/client/libpq_options.hpp"
 #include "ha/view/number_text.hpp"
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstdlib>
 #include <filesystem>
 
 namespace pgtorii::admin::init {
 
 namespace {
-
-struct known_option {
-    std::string_view name;
-    /// The environment variable; null if the option is accepted but ignored.
-    const char* variable;
-};
-
-constexpr known_option known_options[] = {
-    {"host", "PGHOST"},           {"port", "PGPORT"},
-    {"user", "PGUSER"},           {"password", "PGPASSWORD"},
-    {"passfile", "PGPASSFILE"},   {"dbname", "PGDATABASE"},
-    {"sslmode", "PGSSLMODE"},     {"sslrootcert", "PGSSLROOTCERT"},
-    {"sslcert", "PGSSLCERT"},     {"sslkey", "PGSSLKEY"},
-    {"sslcrl", "PGSSLCRL"},       {"application_name", nullptr},
-    {"connect_timeout", nullptr}, {"target_session_attrs", nullptr},
-};
 
 int port_from(std::string_view text, int default_port)
 {
@@ -53,28 +36,11 @@ std::vector<std::string_view> items_of(std::string_view list)
     return items;
 }
 
-ha::conninfo_options options_in(std::string_view conninfo)
+template <class Value>
+Value value_or_failure(std::expected<Value, std::string> found)
 {
-    auto options = ha::read_conninfo(conninfo);
-    // The message omits the connection string, which may contain a password.
-    if (!options)
-        throw failure{"invalid connection string: use the form \"host=db1 user=postgres\", or "
-                      "postgresql://postgres@db1"};
-    // pgpool.conf has only one address per server, so hostaddr is treated as host.
-    if (auto numeric = options->extract("hostaddr")) {
-        if (!options->try_emplace("host", numeric.mapped()).second)
-            throw failure{"cannot specify both host and hostaddr"};
-    }
-    for (const auto& [name, value] : *options) {
-        if (std::ranges::count(known_options, name, &known_option::name) == 0)
-            throw failure{
-                fmt::format("connection option {} is not supported", config::in_quotes(name))};
-    }
-    for (const auto& [name, variable] : known_options) {
-        const char* const value = variable ? std::getenv(variable) : nullptr;
-        if (value) options->try_emplace(std::string{name}, value);
-    }
-    return *options;
+    if (!found) throw failure{found.error()};
+    return std::move(*found);
 }
 
 std::vector<address> servers_in(ha::conninfo_options& options)
@@ -103,13 +69,20 @@ config::settings tls_in(ha::conninfo_options& options, const std::string& home)
     config::settings parsed;
     parsed.backend_ssl_ca_cert = path("sslrootcert");
     parsed.backend_ssl_crl_file = path("sslcrl");
-    parsed.backend_ssl_cert = path("sslcert");
-    parsed.backend_ssl_key = path("sslkey");
+    if (options["sslcertmode"] != "disable") {
+        parsed.backend_ssl_cert = path("sslcert");
+        parsed.backend_ssl_key = path("sslkey");
+    }
+    const auto assign = [&](const char* parameter, const char* option, const std::string& value) {
+        if (config::assign(parsed, *config::find_plain(parameter), 0, option, value))
+            throw failure{fmt::format("invalid {} value {}", option, config::in_quotes(value))};
+    };
+    constexpr const char* version = "ssl_min_protocol_version";
+    assign(version, version, options[version].empty() ? "TLSv1.2" : options[version]);
     auto mode = options["sslmode"];
     if (mode.empty() && parsed.backend_ssl_ca_cert == "system") mode = "verify-full";
     if (mode.empty() || mode == "allow") mode = "prefer";
-    if (config::assign(parsed, *config::find_plain("backend_ssl_mode"), 0, "sslmode", mode))
-        throw failure{fmt::format("invalid sslmode value {}", config::in_quotes(mode))};
+    assign("backend_ssl_mode", "sslmode", mode);
     if (mode.starts_with("verify") && parsed.backend_ssl_ca_cert.empty())
         parsed.backend_ssl_ca_cert = home + "/.postgresql/root.crt";
     return parsed;
@@ -137,10 +110,12 @@ address address_from(std::string_view text, int default_port)
 
 target read_target(std::string_view conninfo, std::ostream& terminal)
 {
-    auto options = options_in(conninfo);
     const auto own = own_account();
     const char* const named_home = std::getenv("HOME");
     const std::string home = named_home ? named_home : own.home;
+    auto options = value_or_failure(
+        ha::resolve_conninfo(conninfo, home, [](const char* name) { return std::getenv(name); }));
+    const auto methods = value_or_failure(ha::allowed_login_methods(options["require_auth"]));
     const auto value_or = [&](const char* name, const std::string& fallback) {
         return options[name].empty() ? fallback : options[name];
     };
@@ -148,7 +123,9 @@ target read_target(std::string_view conninfo, std::ostream& terminal)
                   .login = {.user = value_or("user", own.name),
                             .database = value_or("dbname", "postgres"),
                             .password = options["password"],
-                            .application_name = "pgtorii init"},
+                            .application_name = "pgtorii init",
+                            .options = options["options"],
+                            .allowed_methods = methods},
                   .tls = tls_in(options, home)};
     if (!parsed.login.password.empty()) return parsed;
     const auto& first = parsed.servers.front();

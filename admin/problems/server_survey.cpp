@@ -52,11 +52,11 @@ runtime::awaitable<server_survey> survey_server(ha::sql_connection& server)
         co_await server.ask(fmt::format(changed_settings_query, server_survey::hidden));
     if (server.row().size() < 5) co_return found;
     found.is_known = true;
-    found.has_fixed_conninfo = server.row()[2] == "t";
-    found.version = ha::number_from<int>(server.row()[3], 10).value_or(0);
-    for (const auto name : config::split_list(server.row()[4], ','))
+    found.has_fixed_conninfo = server.row()[2].text == "t";
+    found.version = ha::number_from<int>(server.row()[3].text, 10).value_or(0);
+    for (const auto name : config::split_list(server.row()[4].text, ','))
         found.synchronized_slots.emplace_back(name);
-    for (std::string_view rest = server.row()[1]; !rest.empty();) {
+    for (std::string_view rest = server.row()[1].text; !rest.empty();) {
         auto line = rest.substr(0, rest.find('\n'));
         rest.remove_prefix(std::min(line.size() + 1, rest.size()));
         if (line.starts_with('*')) {

@@ -1,6 +1,7 @@
 #include "core/links/role_monitor.hpp"
 
 #include "core/login/user_directory.hpp"
+#include "core/login/user_queries.hpp"
 #include "core/runtime/log/log.hpp"
 
 #include <boost/asio/post.hpp>
@@ -157,19 +158,22 @@ awaitable<> role_monitor::read(std::span<const role_login> logins, statuses& fou
         const auto part = parts.back();
         parts.pop_back();
         const auto connection = connection_;
-        auto& talk = connection->talk();
-        talk.ask_statuses(part);
+        auto& client = connection->client();
+        ask_for_role_statuses(client, part);
         const bool is_answered = co_await connection->exchange();
         if (!is_answered || connection != connection_) co_return close();
-        if (talk.statuses().size() == part.size()) {
-            for (std::size_t i = 0; i < part.size(); ++i) found[part[i]] = talk.statuses()[i];
-        } else if (part.size() > 1 && talk.has_rejected_a_name()) {
+        const auto rows = client.reply().rows();
+        const bool has_rejected_a_name =
+            client.error() && client.error()->sqlstate.starts_with("22");
+        if (rows.size() == part.size()) {
+            for (std::size_t i = 0; i < part.size(); ++i) found[part[i]] = role_status_in(rows[i]);
+        } else if (part.size() > 1 && has_rejected_a_name) {
             parts.push_back(part.first(part.size() / 2));
             parts.push_back(part.subspan(part.size() / 2));
         } else {
-            log_failure(fmt::format("Server {}: {}", connection->node(), talk.refusal()));
+            log_failure(fmt::format("Server {}: {}", connection->node(), client.refusal()));
             for (const auto& each : part) failed_at_[each] = clock::now();
-            if (!talk.has_rejected_a_name()) close();  // the statement may not be prepared
+            if (!has_rejected_a_name) close();  // the statement may not be prepared
         }
     }
     if (failed_at_.empty()) logged_failure_.clear();

@@ -14,9 +14,9 @@ lookup_connection::lookup_connection(runtime::executor home, ha::check_login log
                                      ha::node_view node)
     : node_(std::move(node)),
       connection_(std::make_shared<runtime::control_connection>(home)),
-      talk_(std::move(login))
+      client_(std::move(login))
 {
-    talk_.verify(ha::identity_check{node_});
+    client_.verify(ha::identity_check{node_});
 }
 
 runtime::awaitable<bool> lookup_connection::connect(runtime::tls_context_ptr tls)
@@ -35,25 +35,25 @@ runtime::awaitable<bool> lookup_connection::exchange()
     connection_->set_deadline(deadline);
     error_code error;
     if (std::exchange(has_begun_login_, true)) {
-        error = co_await ha::converse(*connection_, talk_);
+        error = co_await ha::converse(*connection_, client_);
     } else {
         const ha::login_target target{node_.addresses,       node_.hostname, node_.port, tls_,
                                       node_.connect_timeout, node_.ssl_name};
-        error = co_await ha::complete_login(*connection_, talk_, target, deadline);
+        error = co_await ha::complete_login(*connection_, client_, target, deadline);
     }
     connection_->set_deadline(clock::time_point::max());
-    if (!error) error = talk_.failure();
+    if (!error) error = client_.failure();
     if (!error) co_return true;
-    const auto& refusal = talk_.refusal();
+    const auto& refusal = client_.refusal();
     failure_ = fmt::format("Server {}: {}", node_.id, refusal.empty() ? error.message() : refusal);
     co_return false;
 }
 
 bool lookup_connection::is_rejected() const
 {
-    const auto& code = talk_.login().sqlstate();
+    const auto& code = client_.login().sqlstate();
     return code.starts_with("28") || code.starts_with("3D") || code.starts_with("42") ||
-           talk_.login().failure() == ha::errc::password_missing;
+           client_.login().failure() == ha::errc::password_missing;
 }
 
 void lookup_connection::close()

@@ -1,8 +1,8 @@
 #pragma once
 
-#include "core/login/user_talk.hpp"
 #include "core/runtime/net/control_connection.hpp"
 #include "core/runtime/tls/tls_context.hpp"
+#include "ha/client/sql_client.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <string>
@@ -17,12 +17,11 @@ public:
 
     // These return false if the connection has failed, and failure() has the reason.
     runtime::awaitable<bool> connect(runtime::tls_context_ptr tls);
-    /// Completes the login, or the query that was started through talk().
+    /// Completes the login, or the query that was started through client().
     runtime::awaitable<bool> exchange();
     void close();
 
-    /// Returns the protocol state machine, which builds the queries and holds their results.
-    user_talk& talk() { return talk_; }
+    ha::sql_client& client() { return client_; }
     int node() const { return node_.id; }
     /// Returns the detail of a log message.
     const std::string& failure() const { return failure_; }
@@ -36,7 +35,7 @@ private:
 
     const ha::node_view node_;
     const std::shared_ptr<runtime::control_connection> connection_;
-    user_talk talk_;
+    ha::sql_client client_;
     runtime::tls_context_ptr tls_;
     bool has_begun_login_ = false;
     std::string failure_;

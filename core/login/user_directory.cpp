@@ -1,5 +1,6 @@
 #include "core/login/user_directory.hpp"
 
+#include "core/login/user_queries.hpp"
 #include "core/runtime/log/log.hpp"
 
 #include <boost/asio/post.hpp>
@@ -32,16 +33,26 @@ void log_other_user()
 
 /// Reads a defined name's result of auth_query as PgBouncer does, where the last row counts, and
 /// may have a password in plain text.
-void adopt_row(user_facts& facts, const user_talk::user_row& row, std::string_view user,
+void adopt_row(user_facts& facts, const ha::sql_row& row, std::string_view user,
                const config::database_definition& definition)
 {
-    if (row.name.empty()) return;
+    const auto name = row[0].text;
+    const auto password = row[1].text;
+    // A function with OUT parameters returns a row of nulls for an unknown user.
+    if (name.empty()) return;
     // PgBouncer would log in as the row's user. That user's password must not open another role.
-    if (row.name != user && definition.user.empty()) return log_other_user();
+    if (name != user && definition.user.empty()) return log_other_user();
     facts.is_listed = true;
-    if (!row.secret || row.secret->view().empty()) return;
-    facts.credential = credential::of_stored(row.secret->view());
-    if (!facts.credential) facts.credential = credential::of_password(row.secret->view());
+    if (password.empty()) return;
+    facts.credential = credential::of_stored(password);
+    if (!facts.credential) facts.credential = credential::of_password(password);
+}
+
+/// Returns true if an error of auth_query only means that there is no such user: the name is
+/// invalid in the server's encoding, or SELECT INTO STRICT has found no row.
+bool means_unknown_user(const ha::sql_error& error)
+{
+    return error.sqlstate == "22021" || error.sqlstate == "P0002";
 }
 
 bool have_same_lookup(const config::settings& one, const config::settings& other)
@@ -253,30 +264,33 @@ awaitable<user_facts_ptr> user_directory::look_up(const subject& user)
 awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject& user)
 {
     const auto with = channel_;
-    auto& talk = with->talk();
+    auto& client = with->client();
     auto facts = std::make_shared<user_facts>();
     const auto server_error = [&] {
-        return fmt::format("Server {}: {}", with->node(), talk.refusal());
+        return fmt::format("Server {}: {}", with->node(), client.refusal());
     };
     if (!settings_->auth_query.empty()) {
-        talk.ask_secret(settings_->auth_query, user.user);
+        client.execute({{.text = settings_->auth_query, .parameters = {user.user}}});
         if (!co_await converse(with)) co_return nullptr;
-        if (talk.is_refused()) {
-            facts->is_whole = talk.is_user_unknown();
+        const auto rows = client.reply().rows();
+        if (client.error()) {
+            facts->is_whole = means_unknown_user(*client.error());
             facts->has_query_failed = !facts->is_whole;
             log_look_up(config::message_level::warning, "auth_query failed on the server",
                         server_error(),
                         "Users that are not in pool_passwd are rejected. Run pgtorii check.");
-        } else if (talk.has_extra_columns()) {
+        } else if (!rows.empty() && rows.front().size() > 2) {
             facts->is_whole = false;
             facts->has_query_failed = true;
             log_look_up(config::message_level::warning, "auth_query has returned too many columns",
                         "It must return two: the user name and the password.");
         } else if (const auto& definition = settings_->definition) {
-            adopt_row(*facts, talk.last_row(), user.user, *definition);
-        } else if (const auto& row = talk.first_row_with_secret();
-                   row.secret && accepts_name(row.name, user.user)) {
-            facts->credential = credential::of_stored(row.secret->view());
+            adopt_row(*facts, client.reply().last_row(), user.user, *definition);
+        } else {
+            const auto row =
+                std::ranges::find_if(rows, [](const auto& each) { return !each[1].is_null; });
+            if (row != rows.end() && accepts_name((*row)[0].text, user.user))
+                facts->credential = credential::of_stored((*row)[1].text);
         }
     }
     if (!names_roles_) co_return facts;
@@ -287,13 +301,13 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const subject&
         co_return facts;
     }
     facts->roles_read_at = clock::now();
-    talk.ask_roles(user.user);
+    ask_for_roles(client, user.user);
     if (!co_await converse(with)) co_return nullptr;
-    facts->knows_roles = !talk.is_refused();
-    if (talk.is_refused())
+    facts->knows_roles = !client.error();
+    if (client.error())
         log_look_up(config::message_level::warning, "could not look up user", server_error());
     facts->is_whole = facts->is_whole && facts->knows_roles;
-    facts->roles = talk.roles();
+    for (const auto& row : client.reply().rows()) facts->roles.emplace_back(row[0].text);
     co_return facts;
 }
 

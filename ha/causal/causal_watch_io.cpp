@@ -1,7 +1,7 @@
 #include "ha/causal/causal_watch_io.hpp"
 
 #include "core/runtime/log/log.hpp"
-#include "ha/causal/position_talk.hpp"
+#include "ha/causal/position_query.hpp"
 #include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/view/error.hpp"
@@ -20,12 +20,13 @@ namespace pgtorii::ha {
 struct causal_watch::channel {
     channel(runtime::executor home, const check_login& login)
         : connection(std::make_shared<runtime::control_connection>(home)),
-          talk(login)
+          client(login)
     {
     }
 
     std::shared_ptr<runtime::control_connection> connection;
-    position_talk talk;
+    sql_client client;
+    position_query query;
     clock::time_point answered{};
 };
 
@@ -187,7 +188,7 @@ runtime::awaitable<void> causal_watch::sample(server_ptr at)
         if (!question) continue;
         const auto answer = co_await ask(at, question->of_primary);
         if (tasks_.is_stopped()) co_return;
-        const auto refusal = answer && at->channel ? at->channel->talk.refusal() : std::string{};
+        const auto refusal = answer && at->channel ? at->channel->client.refusal() : std::string{};
         at->refusal_count = refusal.empty() ? 0 : at->refusal_count + 1;
         if (!refusal.empty())
             back_off(*at, *question, refusal);
@@ -277,12 +278,12 @@ void causal_watch::watch_channel(const server_ptr& at)
 void causal_watch::take_unasked(server& at)
 {
     if (!at.channel) return;
-    auto& talk = at.channel->talk;
+    auto& client = at.channel->client;
     std::array<std::byte, 4096> buffer;
     const auto got = at.channel->connection->receive_now(buffer);
     if (got && *got == 0) return;
-    if (got) talk.on_bytes(std::span(buffer).first(*got));
-    if (got.has_error() || talk.failure()) disconnect(at);
+    if (got) client.on_bytes(std::span(buffer).first(*got));
+    if (got.has_error() || client.failure()) disconnect(at);
 }
 
 /// Asks once; opens the connection first when there is none. A server that has no position gives
@@ -295,25 +296,25 @@ runtime::awaitable<result<wal_position>> causal_watch::ask(server_ptr at, bool o
     auto& connection = *used->connection;
     error_code failure;
     if (is_new) {
-        used->talk.verify(at->identity);
+        used->client.verify(at->identity);
         const login_target target{at->addresses, at->hostname,        at->port,
                                   tls_,          at->connect_timeout, at->ssl_name};
         const auto deadline = clock::now() + login_limit;
-        failure = co_await connect_and_log_in(connection, used->talk, target, deadline);
-        if (!failure) failure = used->talk.failure();
+        failure = co_await connect_and_log_in(connection, used->client, target, deadline);
+        if (!failure) failure = used->client.failure();
     }
     if (!failure) {
-        used->talk.ask(of_primary, mode_ == config::causality::cluster);
+        used->query.send(used->client, of_primary, mode_ == config::causality::cluster);
         connection.set_deadline(clock::now() + answer_limit);
-        failure = co_await converse(connection, used->talk);
-        if (!failure) failure = used->talk.failure();
+        failure = co_await converse(connection, used->client);
+        if (!failure) failure = used->client.failure();
     }
     if (connection.is_late()) failure = errc::check_late;
     connection.set_deadline(clock::time_point::max());
     if (!failure && at->channel != used) failure = errc::connection_lost;
     if (failure) co_return failure;
     used->answered = clock::now();
-    co_return used->talk.position().value_or(wal_position());
+    co_return used->query.read(used->client.reply()).value_or(wal_position());
 }
 
 /// The log hears of a server that can't be asked once, and once when it can be asked again.

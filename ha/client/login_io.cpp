@@ -26,38 +26,38 @@ runtime::awaitable<password_answer> next_password(runtime::executor home,
 }  // namespace
 
 runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& connection,
-                                                  server_talk& exchange, const login_target& target,
+                                                  sql_client& client, const login_target& target,
                                                   clock::time_point deadline)
 {
     const auto failure =
         co_await connect(connection, target.addresses, target.certificate_name(), target.tls,
                          target.connect_timeout, deadline, target.preamble);
     if (failure) co_return failure;
-    co_return co_await complete_login(connection, exchange, target, deadline);
+    co_return co_await complete_login(connection, client, target, deadline);
 }
 
 runtime::awaitable<error_code> complete_login(runtime::control_connection& connection,
-                                              server_talk& exchange, const login_target& target,
+                                              sql_client& client, const login_target& target,
                                               clock::time_point deadline)
 {
     const auto home = connection.stream.get_executor();
     auto* const source = password_source::of(home);
-    const auto& as = exchange.login().as();
+    const auto& as = client.login().as();
     if (!source || !as.allows_password_command || !source->covers(as.user))
-        co_return co_await converse(connection, exchange);
+        co_return co_await converse(connection, client);
     const auto limit = deadline - clock::now();
     password_attempts attempts{*source, {as.user, target.host, target.port}, deadline};
     for (;;) {
-        exchange.restart_login(attempts.current() ? attempts.current()->view() : std::string_view{},
-                               connection.is_private());
-        auto failure = co_await converse(connection, exchange);
-        if (exchange.login().is_password_accepted()) attempts.on_accepted();
-        if (failure || !exchange.login().needs_other_password()) co_return failure;
+        client.restart_login(attempts.current() ? attempts.current()->view() : std::string_view{},
+                             connection.is_private());
+        auto failure = co_await converse(connection, client);
+        if (client.login().is_password_accepted()) attempts.on_accepted();
+        if (failure || !client.login().needs_other_password()) co_return failure;
         connection.set_deadline(clock::time_point::max());
         connection.drop();
         const auto answer = co_await next_password(home, attempts);
         if (!attempts.take(answer)) {
-            exchange.give_up_login(answer.failure);
+            client.give_up_login(answer.failure);
             co_return error_code{};
         }
         const auto until = deadline == clock::time_point::max() ? deadline : clock::now() + limit;

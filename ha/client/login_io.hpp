@@ -2,7 +2,7 @@
 
 #include "core/runtime/net/control_connection.hpp"
 #include "core/runtime/tls/tls_context.hpp"
-#include "ha/client/server_talk.hpp"
+#include "ha/client/sql_client.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <chrono>
@@ -25,19 +25,19 @@ struct login_target {
     const std::string& certificate_name() const { return ssl_name.empty() ? host : ssl_name; }
 };
 
-/// Connects, and runs `exchange` until it is done. Every internal connection to a server begins
+/// Connects, and logs `client` in. Every internal connection to a server begins
 /// here, so that server_password_command applies. The error is that of the connection; a failure of
-/// the command counts as a rejected login, which `exchange` reports.
+/// the command counts as a rejected login, which `client` reports.
 ///
 /// Waits for passwords until `deadline`. Each login attempt gets the full timeout again, because
 /// that wait is not the server's fault.
 runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& connection,
-                                                  server_talk& exchange, const login_target& target,
+                                                  sql_client& client, const login_target& target,
                                                   clock::time_point deadline);
 
 /// Like connect_and_log_in(), for a connection that is already open.
 runtime::awaitable<error_code> complete_login(runtime::control_connection& connection,
-                                              server_talk& exchange, const login_target& target,
+                                              sql_client& client, const login_target& target,
                                               clock::time_point deadline);
 
 }  // namespace pgtorii::ha

@@ -3,10 +3,8 @@
 #include "config/text/text.hpp"
 #include "core/base/always_assert.hpp"
 #include "ha/client/conninfo.hpp"
-#include "ha/client/server_fault.hpp"
 #include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
-#include "protocol/server_messages.hpp"
 
 #include <fmt/format.h>
 
@@ -98,7 +96,7 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 6> column_counts{1, 8, 9, 5, 18, 1};
+constexpr std::array<std::size_t, 5> column_counts{1, 8, 9, 5, 18};
 
 // Needs no privilege and no table. The series exceeds work_mem, and so goes to a temporary file.
 // A backend that hangs in I/O cannot be terminated. It keeps the application_name until its commit
@@ -126,7 +124,7 @@ std::uint64_t identifier_from(std::string_view text)
 }
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
-std::chrono::microseconds lag_from(const reply_column& seconds)
+std::chrono::microseconds lag_from(const sql_value& seconds)
 {
     constexpr double limit = 1e9;  // seconds; far from what microseconds can hold
     const auto lag = seconds.is_null ? std::nullopt : fraction_from(seconds.text);
@@ -173,186 +171,191 @@ std::vector<replication_slot> slots_in(std::string_view list)
     return slots;
 }
 
+/// Returns true if the server will fail that query again.
+bool is_lasting_error(const sql_error& error)
+{
+    // Aurora's writer has WAL positions only with wal_level = logical. Any other 55000 comes from a
+    // promotion during the query.
+    return error.sqlstate == "0A000" || error.sqlstate == "42501" || error.sqlstate == "42883" ||
+           (error.sqlstate == "55000" && error.message.contains("wal_level"));
+}
+
 }  // namespace
 
 probe::probe(check_login login, look_for what, unsigned skipped,
              std::chrono::milliseconds write_limit)
-    : server_talk(std::move(login), idle_input::ignored),
+    : client_(std::move(login), input_bytes_max),
       what_(what),
       skipped_(skipped),
       write_limit_(write_limit)
 {
 }
 
-void probe::on_bytes(std::span<const std::byte> bytes)
-{
-    if (is_done()) return;
-    input_bytes_ += bytes.size();
-    if (input_bytes_ > input_bytes_max) return fail(errc::reply_too_big);
-    server_talk::on_bytes(bytes);
-}
-
-observation probe::take_result()
-{
-    always_assert(is_done());
-    return std::move(result_);
-}
-
-void probe::on_refusal()
-{
-    result_.verdict = verdict::absent;
-    result_.failure = failure();
-}
-
-void probe::ask_again(unsigned skipped)
+void probe::restart(unsigned skipped)
 {
     what_ = look_for::role;
     skipped_ = skipped;
+    stage_ = stage::login;
+    round_count_ = 0;
+    role_has_changed_ = false;
     result_ = {};
-    input_bytes_ = 0;
-    role_is_known_ = asks_for_values_ = is_writing_ = false;
-    ask();
 }
 
-void probe::ask_for_values(std::string_view sql)
+bool probe::advance()
 {
-    input_bytes_ = 0;
-    asks_for_values_ = true;
-    values_.clear();
-    begin_question().query(sql);
-}
-
-void probe::on_login_end(server_login::outcome reached)
-{
-    if (reached == server_login::outcome::ready) return ask();
-    if (reached != server_login::outcome::refused) return;
-    if (!login_state().is_server_broken()) result_.verdict = verdict::refused;
-    result_.sqlstate = login_state().sqlstate();
-    result_.message = login_state().message();
-}
-
-void probe::on_answer_message(char type, std::span<const std::byte> body)
-{
-    if (asks_for_values_ && type != 'S') return server_talk::on_answer_message(type, body);
-    switch (type) {
-    case 'S': return on_login_step(login_state().on_message(type, body));
-    case 'E': return on_error(body);
-    case 'Z': return on_ready();
-    case '1':
-    case '2': return fail(errc::reply_unexpected);  // a probe sends simple queries only
-    default: return server_talk::on_answer_message(type, body);
+    always_assert(client_.is_done());
+    switch (stage_) {
+    case stage::login: return after_login();
+    case stage::role: return after_role();
+    case stage::identifier: after_identifier(); break;
+    case stage::write: after_write(); break;
     }
+    return false;
 }
 
-void probe::on_error(std::span<const std::byte> body)
+bool probe::after_login()
 {
-    const auto fields = protocol::read_error(body);
-    if (question_ != q_recovery && !fields.is_fatal()) {  // it has no answer to this one
-        // Aurora's writer has WAL positions only with wal_level = logical. Any other 55000 comes
-        // from a promotion during the query.
-        const bool needs_wal_level =
-            fields.sqlstate == "55000" &&
-            fields.message.value_or("").find("wal_level") != std::string_view::npos;
-        const bool is_lasting = fields.sqlstate == "0A000" || fields.sqlstate == "42501" ||
-                                fields.sqlstate == "42883" || needs_wal_level;
-        if (is_lasting && question_ != q_limits) result_.unsupported |= 1U << question_;
-        return;
+    if (client_.login_outcome() != server_login::outcome::ready) {
+        result_.failure = client_.failure();
+        if (client_.login_outcome() != server_login::outcome::refused) return false;
+        const auto& login = client_.login();
+        if (!login.is_server_broken()) result_.verdict = verdict::refused;
+        result_.sqlstate = login.sqlstate();
+        result_.message = login.message();
+        return false;
     }
-    result_.sqlstate = fields.sqlstate.value_or(std::string_view{});
-    result_.message = fields.message.value_or(std::string_view{});
-    fail(errc::server_refused);
-    const bool is_broken = is_server_fault(fields) || (is_writing_ && fields.sqlstate == "53100");
-    if (!is_broken) result_.verdict = verdict::refused;
-    result_.has_write_failed = is_broken && is_writing_;
-}
-
-void probe::on_ready()
-{
-    if (is_writing_) {
-        result_.verdict = verdict::answered;
-        return end_question();
-    }
-    if (question_ == q_recovery && !role_is_known_) return fail(errc::reply_unexpected);
-    do ++question_;
-    while (is_skipped(question_));
-    if (question_ < question_count) return;
-    end_question();
-    // A promotion has come between the queries, so that their answers don't fit together.
-    if (std::exchange(role_has_changed_, false)) return ask();
-    if (needs_identifier_ && question_ == q_identifier && result_.facts.system_identifier == 0) {
-        begin_question().query("SELECT system_identifier FROM pg_catalog.pg_control_system()");
-        return;
-    }
-    result_.verdict = verdict::answered;
-    if (login_state().is_read_only()) result_.facts.is_read_only = true;
-}
-
-void probe::ask()
-{
-    static_assert(questions_since_10.size() == question_count);
     if (what_ == look_for::life) {
         result_.verdict = verdict::answered;
-        return;
+        return false;
     }
-    if (what_ != look_for::role) return ask_to_write();
-    const auto& texts = is_older_than_10() ? questions_before_10 : questions_since_10;
+    if (what_ == look_for::role) {
+        ask_for_role();
+    } else {
+        stage_ = stage::write;
+        client_.query(fmt::format(write_test, write_limit_.count(),
+                                  what_ == look_for::write ? wal_write : "true"));
+    }
+    return true;
+}
+
+void probe::ask_for_role()
+{
+    static_assert(questions_since_10.size() == question_count);
+    const auto& texts =
+        client_.login().is_older_than_10() ? questions_before_10 : questions_since_10;
+    stage_ = stage::role;
+    ++round_count_;
     result_.facts = {};
     result_.facts.synchronous_names.reset();
     result_.facts.is_receiver_unknown = true;
-    question_ = q_recovery;
-    has_limits_ = false;
-    auto& queries = begin_question();
     for (std::size_t i = 0; i < texts.size(); ++i) {
-        if (!is_skipped(i)) queries.query(texts[i]);
+        if (!is_skipped(i)) client_.query(texts[i]);
     }
 }
 
-void probe::ask_to_write()
+bool probe::after_role()
 {
-    is_writing_ = true;
-    begin_question().query(fmt::format(write_test, write_limit_.count(),
-                                       what_ == look_for::write ? wal_write : "true"));
+    constexpr int round_count_max = 3;
+    auto reply = client_.replies().begin();  // after a failure, the first is incomplete
+    for (std::size_t which = 0; which < question_count; ++which) {
+        if (is_skipped(which)) continue;
+        result_.failure = take_rows(which, *reply);
+        if (result_.failure) return false;
+        if (which == q_recovery && reply->error) {
+            note_error(*reply->error);
+            return false;
+        }
+        if (!has_reply(*reply)) return false;
+        if (reply->error && is_lasting_error(*reply->error) && which != q_limits)
+            result_.unsupported |= 1U << which;
+        ++reply;
+    }
+    // A promotion has come between the queries, so that their answers don't fit together.
+    if (std::exchange(role_has_changed_, false)) {
+        if (round_count_ == round_count_max) {
+            result_.failure = errc::reply_unexpected;
+            return false;
+        }
+        ask_for_role();
+        return true;
+    }
+    if (needs_identifier_ && result_.facts.system_identifier == 0) {
+        stage_ = stage::identifier;
+        client_.query("SELECT system_identifier FROM pg_catalog.pg_control_system()");
+        return true;
+    }
+    note_answer();
+    return false;
 }
 
-error_code probe::on_row(std::span<const std::byte> body)
+void probe::after_identifier()
 {
-    if (asks_for_values_) {
-        std::array<reply_column, 1> value;
-        const auto failure = read_columns(body, value);
-        if (!failure) values_.emplace_back(value.front().text);
-        return failure;
-    }
-    std::array<reply_column, std::ranges::max(column_counts)> row;
-    if (const auto failure = read_columns(body, std::span(row).first(column_counts[question_])))
-        return failure;
-    if (!is_writing_) {
-        take_columns(row);
-    } else if (row[0].text == "f") {
+    if (!has_reply(client_.reply())) return;
+    result_.facts.system_identifier = identifier_from(client_.reply().last_row()[0].text);
+    note_answer();
+}
+
+void probe::after_write()
+{
+    const auto& reply = client_.reply();
+    const auto finds_hung_test = [](const sql_row& row) { return row[0].text == "f"; };
+    if (std::ranges::any_of(reply.received_rows(), finds_hung_test)) {
         result_.has_write_failed = true;
-        return errc::check_late;
+        result_.failure = errc::check_late;
+    } else if (reply.error) {
+        note_error(*reply.error);
+    } else if (has_reply(reply)) {
+        result_.verdict = verdict::answered;
     }
+}
+
+/// Returns false, and notes the cause, if the connection has failed before the end of the reply.
+bool probe::has_reply(const sql_reply& reply)
+{
+    if (reply.is_complete) return true;
+    result_.failure = client_.failure();
+    if (client_.error() && client_.error()->is_fatal) note_error(*client_.error());
+    return false;
+}
+
+void probe::note_error(const sql_error& error)
+{
+    result_.sqlstate = error.sqlstate;
+    result_.message = error.message;
+    result_.failure = errc::server_refused;
+    const bool is_broken = error.is_server_fault || (is_writing() && error.sqlstate == "53100");
+    result_.verdict = is_broken ? verdict::absent : verdict::refused;
+    result_.has_write_failed = is_broken && is_writing();
+}
+
+void probe::note_answer()
+{
+    result_.verdict = verdict::answered;
+    if (client_.login().is_read_only()) result_.facts.is_read_only = true;
+}
+
+error_code probe::take_rows(std::size_t which, const sql_reply& reply)
+{
+    std::size_t count = 0;
+    for (const auto& row : reply.received_rows()) {
+        if (row.size() > column_counts.at(which)) return errc::reply_malformed;
+        if (++count > receiver_count_max) return errc::reply_too_big;
+        switch (which) {
+        case q_recovery:
+            if (row[0].text != "t" && row[0].text != "f") return errc::reply_unexpected;
+            result_.facts.in_recovery = row[0].text == "t";
+            break;
+        case q_position: take_position(row); break;
+        case q_history: take_history(row); break;
+        case q_receivers: take_receiver(row); break;
+        default: count == 1 ? take_limits(row) : take_activity(row);
+        }
+    }
+    if (which == q_recovery && count == 0 && reply.has_succeeded()) return errc::reply_unexpected;
     return {};
 }
 
-void probe::take_columns(std::span<const reply_column> row)
-{
-    auto& facts = result_.facts;
-    switch (question_) {
-    case q_recovery:
-        if (row[0].text != "t" && row[0].text != "f") return fail(errc::reply_unexpected);
-        facts.in_recovery = row[0].text == "t";
-        role_is_known_ = true;
-        break;
-    case q_position: take_position(row); break;
-    case q_history: take_history(row); break;
-    case q_identifier: facts.system_identifier = identifier_from(row[0].text); break;
-    case q_receivers: take_receiver(row); break;
-    case q_limits: return std::exchange(has_limits_, true) ? take_activity(row) : take_limits(row);
-    default: fail(errc::reply_unexpected);
-    }
-}
-
-void probe::take_position(std::span<const reply_column> row)
+void probe::take_position(const sql_row& row)
 {
     auto& facts = result_.facts;
     facts.lsn = lsn_from(row[0].text).value_or(0);
@@ -371,7 +374,7 @@ void probe::take_position(std::span<const reply_column> row)
     if (row[4].text == "t" || facts.has_apply_delay) facts.replay = replay_activity::paused;
 }
 
-void probe::take_activity(std::span<const reply_column> row)
+void probe::take_activity(const sql_row& row)
 {
     auto& facts = result_.facts;
     const auto event = row[0].text;
@@ -388,7 +391,7 @@ void probe::take_activity(std::span<const reply_column> row)
     facts.failover_slot_count = number_from<int>(row[1].text, 10).value_or(0);
 }
 
-void probe::take_history(std::span<const reply_column> row)
+void probe::take_history(const sql_row& row)
 {
     auto& facts = result_.facts;
     facts.is_receiver_unknown = false;
@@ -407,10 +410,9 @@ void probe::take_history(std::span<const reply_column> row)
     facts.sender_port = number_from<int>(row[8].text, 10).value_or(0);
 }
 
-void probe::take_receiver(std::span<const reply_column> row)
+void probe::take_receiver(const sql_row& row)
 {
     auto& receivers = result_.facts.receivers;
-    if (receivers.size() == receiver_count_max) return fail(errc::reply_too_big);
     receivers.push_back({.application_name = std::string(row[0].text),
                          .state = std::string(row[1].text),
                          .sync_state = std::string(row[2].text),
@@ -418,7 +420,7 @@ void probe::take_receiver(std::span<const reply_column> row)
                          .flush_lsn = lsn_from(row[4].text).value_or(0)});
 }
 
-void probe::take_limits(std::span<const reply_column> row)
+void probe::take_limits(const sql_row& row)
 {
     result_.facts.has_strict_isolation =
         row[15].text == "repeatable read" || row[15].text == "serializable";
@@ -440,7 +442,7 @@ void probe::take_limits(std::span<const reply_column> row)
     facts.commits_locally = row[10].text == "local" || row[10].text == "off";
     std::ranges::transform(
         std::array{row[0], row[11], row[12], row[13], row[14]}, facts.hot_standby_settings.begin(),
-        [](const reply_column& each) { return number_from<int>(each.text, 10).value_or(0); });
+        [](const sql_value& each) { return number_from<int>(each.text, 10).value_or(0); });
     role_has_changed_ = facts.in_recovery && row[9].text == "f";
 }
 

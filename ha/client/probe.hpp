@@ -1,18 +1,13 @@
 #pragma once
 
-#include "ha/client/reply_frames.hpp"
-#include "ha/client/server_talk.hpp"
+#include "ha/client/sql_client.hpp"
 #include "ha/view/cluster_config.hpp"
 #include "ha/view/observation.hpp"
 
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <span>
-#include <string>
-#include <string_view>
 #include <utility>
-#include <vector>
 
 namespace pgtorii::ha {
 
@@ -24,31 +19,28 @@ enum class look_for : std::uint8_t {
     space,  ///< Whether it can write a temporary file in its data directory.
 };
 
-/// One look at one server, without I/O: logs in, asks what the server is, and leaves the connection
-/// open and idle.
+/// One check of one server, without I/O. It leaves the connection open and idle.
 ///
-/// The driver sends output() after construction and after each on_bytes, until is_done. The
-/// questions go out in one piece; only the first must be answered (are you in recovery?), so that a
-/// server that knows no WAL positions (Aurora) or hides its control data still has a role. The
-/// server is not trusted: everything is bounded.
-class probe final : public server_talk {
+/// The queries go out together. Only the first must succeed, which asks whether the server is in
+/// recovery, so that a server without WAL positions (Aurora), or one that hides its control data,
+/// still has a role.
+class probe {
 public:
     /// `skipped`: observation::unsupported of an earlier probe. A test write fails without
     /// writing if an earlier one has been running for `write_limit` (zero: no limit).
     explicit probe(check_login login, look_for what = look_for::role, unsigned skipped = 0,
                    std::chrono::milliseconds write_limit = {});
 
-    void on_bytes(std::span<const std::byte> bytes) override;
-
-    /// What was learnt; `node` and `addresses` are the driver's to fill in. Once, after is_done.
-    observation take_result();
+    sql_client& client() { return client_; }
+    /// Call it whenever client() is done, first after the login. Returns true if it has given the
+    /// client further queries, and false if the result is there.
+    bool advance();
+    /// The driver fills in `node` and `addresses`. Call it once, after advance() returns false.
+    observation take_result() { return std::move(result_); }
     /// Whether the login has succeeded, and a test write was sent.
-    bool is_writing() const { return is_writing_; }
-    /// Runs a replication check on the same connection. Only after an answer.
-    void ask_again(unsigned skipped);
-    /// Runs a query with one column instead. Only after an answer.
-    void ask_for_values(std::string_view sql);
-    std::vector<std::string> take_values() { return std::move(values_); }
+    bool is_writing() const { return stage_ == stage::write; }
+    /// Begins a replication check on the same connection, which advance() carries out.
+    void restart(unsigned skipped);
     /// Reads the system identifier separately if the server lacks the WAL functions.
     void require_identifier() { needs_identifier_ = true; }
 
@@ -57,6 +49,7 @@ public:
     static constexpr std::size_t receiver_count_max = 1'000;
 
 private:
+    enum class stage : std::uint8_t { login, role, identifier, write };
     enum question : std::size_t {
         q_recovery,
         q_position,
@@ -64,38 +57,33 @@ private:
         q_receivers,
         q_limits,
         question_count,
-        q_identifier = question_count,  // follows only if q_history has failed
     };
 
-    void on_login_end(server_login::outcome reached) override;
-    void on_answer_message(char type, std::span<const std::byte> body) override;
-    error_code on_row(std::span<const std::byte> body) override;
-    void on_refusal() override;
-    void on_error(std::span<const std::byte> body);
-    void on_ready();
-    void ask();
-    void ask_to_write();
-    void take_columns(std::span<const reply_column> row);
+    bool after_login();
+    bool after_role();
+    void after_identifier();
+    void after_write();
+    void ask_for_role();
+    bool has_reply(const sql_reply& reply);
+    void note_error(const sql_error& error);
+    void note_answer();
     bool is_skipped(std::size_t which) const { return (skipped_ >> which & 1U) != 0; }
-    void take_position(std::span<const reply_column> row);
-    void take_activity(std::span<const reply_column> row);
-    void take_history(std::span<const reply_column> row);
-    void take_receiver(std::span<const reply_column> row);
-    void take_limits(std::span<const reply_column> row);
+    error_code take_rows(std::size_t which, const sql_reply& reply);
+    void take_position(const sql_row& row);
+    void take_activity(const sql_row& row);
+    void take_history(const sql_row& row);
+    void take_receiver(const sql_row& row);
+    void take_limits(const sql_row& row);
 
+    sql_client client_;
     look_for what_;
     unsigned skipped_;
     std::chrono::milliseconds write_limit_;
-    std::size_t input_bytes_ = 0;  // in all
-    std::size_t question_ = q_recovery;
-    bool role_is_known_ = false;
+    stage stage_ = stage::login;
+    int round_count_ = 0;  // how often the role was asked for
     bool role_has_changed_ = false;
-    bool is_writing_ = false;
-    bool has_limits_ = false;
     bool needs_identifier_ = false;
     observation result_;
-    bool asks_for_values_ = false;
-    std::vector<std::string> values_;
 };
 
 }  // namespace pgtorii::ha

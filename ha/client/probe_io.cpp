@@ -47,6 +47,16 @@ bool is_connection_loss(const error_code& failure)
            failure == error::connection_reset || failure == error::broken_pipe;
 }
 
+/// Runs the queries of a probe after its login. The error is that of the connection.
+runtime::awaitable<error_code> run_probe(runtime::control_connection& connection, probe& check)
+{
+    while (check.advance()) {
+        const auto failure = co_await converse(connection, check.client());
+        if (failure) co_return failure;
+    }
+    co_return error_code{};
+}
+
 /// One connection of look_at().
 runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const node_config& node,
                                                   look_for what,
@@ -56,16 +66,17 @@ runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const 
 {
     probe_outcome outcome;
     const auto connection = std::make_shared<runtime::control_connection>(home);
-    outcome.talk = std::make_shared<probe>(what == look_for::role ? node.login : node.health_login,
-                                           what, skipped, node.check_timeout);
-    auto& talk = *outcome.talk;
-    if (node.needs_identifier) talk.require_identifier();
+    outcome.probe = std::make_shared<probe>(what == look_for::role ? node.login : node.health_login,
+                                            what, skipped, node.check_timeout);
+    auto& check = *outcome.probe;
+    if (node.needs_identifier) check.require_identifier();
     const login_target target{addresses,      node.hostname,        node.port,
                               std::move(tls), node.connect_timeout, node.ssl_name};
-    auto failure = co_await connect_and_log_in(*connection, talk, target, deadline);
+    auto failure = co_await connect_and_log_in(*connection, check.client(), target, deadline);
+    if (!failure) failure = co_await run_probe(*connection, check);
     if (connection->is_late()) failure = errc::check_late;
-    outcome.seen.has_write_failed = connection->is_late() && talk.is_writing();
-    if (!failure) outcome.seen = talk.take_result();
+    outcome.seen.has_write_failed = connection->is_late() && check.is_writing();
+    if (!failure) outcome.seen = check.take_result();
     if (!failure) outcome.seen.facts.certificate = connection->peer_validity();
     connection->set_deadline(clock::time_point::max());
     if (failure)
@@ -158,20 +169,22 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
 }
 
 runtime::awaitable<result<std::vector<std::string>>>
-query_values(runtime::control_connection& connection, probe& talk, std::string_view sql,
+query_values(runtime::control_connection& connection, sql_client& client, std::string_view sql,
              clock::time_point deadline)
 {
     error_code failure;
     connection.stream.cancel(failure);  // the wait for its end
     connection.set_deadline(deadline);
-    talk.ask_for_values(sql);
-    if (!failure) failure = co_await converse(connection, talk);
-    if (!failure) failure = talk.failure();
-    if (!failure && !talk.refusal().empty()) failure = errc::server_refused;
+    client.query(sql);
+    if (!failure) failure = co_await converse(connection, client);
+    if (!failure && !client.reply().is_complete) failure = client.failure();
+    if (!failure && client.reply().error) failure = errc::server_refused;
     if (connection.is_late()) failure = errc::check_late;
     connection.set_deadline(clock::time_point::max());
     if (failure) co_return failure;
-    co_return talk.take_values();
+    std::vector<std::string> values;
+    for (const auto& row : client.reply().received_rows()) values.emplace_back(row[0].text);
+    co_return values;
 }
 
 runtime::awaitable<probe_outcome> probe_again(probe_outcome last, unsigned skipped,
@@ -181,11 +194,11 @@ runtime::awaitable<probe_outcome> probe_again(probe_outcome last, unsigned skipp
     error_code failure;
     connection.stream.cancel(failure);  // the wait for its end
     connection.set_deadline(deadline);
-    last.talk->ask_again(skipped);
-    if (!failure) failure = co_await converse(connection, *last.talk);
+    last.probe->restart(skipped);
+    if (!failure) failure = co_await run_probe(connection, *last.probe);
     const bool has_result = !failure && !connection.is_late();
     connection.set_deadline(clock::time_point::max());
-    if (has_result) last.seen = last.talk->take_result();
+    if (has_result) last.seen = last.probe->take_result();
     if (has_result) last.seen.facts.certificate = connection.peer_validity();
     if (has_result && last.seen.verdict == verdict::answered) co_return last;
     disconnect(connection);

@@ -39,7 +39,7 @@ runtime::awaitable<result<protocol::scram_client_keys>> make_keys(runtime::contr
                                                                   key_derivation make);
 
 /// Plays a conversation until it `is_done`: sends its output(), gives it what comes. The error, if
-/// any, is the connection's. Both must outlive it. A server_talk begins with connect_and_log_in().
+/// any, is the connection's. Both must outlive it. A sql_client begins with connect_and_log_in().
 template <class Talk>
 runtime::awaitable<error_code> converse(runtime::control_connection& with, Talk& talk)
 {
@@ -72,7 +72,7 @@ struct probe_outcome {
     /// When the server answered: the connection, logged in and idle. Whatever comes on it, its end
     /// above all, means that the server should be looked at again.
     std::shared_ptr<runtime::control_connection> connection;
-    std::shared_ptr<probe> talk;  ///< For probe_again().
+    std::shared_ptr<ha::probe> probe;  ///< For probe_again().
 };
 
 /// Looks at a server once: resolves its name, connects to its addresses in order, logs in and asks.
@@ -84,10 +84,10 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
                                           look_for what, address_source& addresses,
                                           runtime::tls_context_ptr tls, unsigned skipped = 0);
 
-/// Runs probe::ask_for_values() on the connection of a probe that was answered. After an error, the
-/// connection is usable only if that is errc::server_refused and `talk` has not failed.
+/// Returns the first column of all rows of a query, on the connection of a probe that was answered.
+/// After an error, that is usable only if it is errc::server_refused and `client` has not failed.
 runtime::awaitable<result<std::vector<std::string>>>
-query_values(runtime::control_connection& connection, probe& talk, std::string_view sql,
+query_values(runtime::control_connection& connection, sql_client& client, std::string_view sql,
              clock::time_point deadline);
 
 /// Runs a replication check on the connection of an earlier probe, which saves the login. Without

@@ -1,24 +1,8 @@
 #include "ha/client/reply_frames.hpp"
 
 #include "ha/view/number_text.hpp"
-#include "protocol/byte_reader.hpp"
 
 namespace pgtorii::ha {
-
-error_code read_columns(std::span<const std::byte> body, std::span<reply_column> row)
-{
-    constexpr std::uint32_t null = 0xffff'ffff;
-    protocol::byte_reader reader(body);
-    const std::size_t count = reader.uint16();
-    if (count > row.size()) return errc::reply_malformed;
-    for (std::size_t i = 0; i < count; ++i) {
-        const auto length = reader.uint32();
-        if (length == null) continue;
-        row[i] = {.is_null = false, .text = protocol::as_text(reader.take(length))};
-    }
-    if (reader.finish()) return errc::reply_malformed;
-    return {};
-}
 
 std::optional<std::uint64_t> lsn_from(std::string_view text)
 {

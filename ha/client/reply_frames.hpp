@@ -45,16 +45,6 @@ private:
     std::vector<std::byte> input_;  // of a message that is not whole yet
 };
 
-/// A column of a DataRow, as text; it looks into the message.
-struct reply_column {
-    bool is_null = true;
-    std::string_view text;
-};
-
-/// The columns of a DataRow, in text format, into `row`; those that it has not stay null. Error:
-/// errc::reply_malformed, also when it has more.
-[[nodiscard]] error_code read_columns(std::span<const std::byte> body, std::span<reply_column> row);
-
 /// A pg_lsn: two hexadecimal halves, "16/B374D848". Nullopt when it is none.
 [[nodiscard]] std::optional<std::uint64_t> lsn_from(std::string_view text);
 

@@ -53,6 +53,7 @@ void server_login::send_startup_message()
     protocol::startup_parameters parameters;
     if (!login_.application_name.empty())
         parameters.emplace_back("application_name", login_.application_name);
+    if (!login_.options.empty()) parameters.emplace_back("options", login_.options);
     out_.startup_message(login_.user, login_.database, parameters);
 }
 
@@ -82,6 +83,7 @@ server_login::outcome server_login::on_authentication(std::span<const std::byte>
 {
     const auto asked = protocol::read_authentication(body);
     if (!asked) return fail(errc::reply_malformed);
+    if (!is_allowed(*asked)) return refuse(errc::authentication_forbidden);
     if (asked->is(protocol::authentication_code::ok)) {
         if (!proof_->may_end()) return fail(errc::reply_unexpected);
         is_authenticated_ = true;
@@ -92,6 +94,16 @@ server_login::outcome server_login::on_authentication(std::span<const std::byte>
     if (login_.password.empty()) return refuse(errc::password_missing);
     has_sent_password_ = true;
     return answer(*asked);
+}
+
+bool server_login::is_allowed(const protocol::authentication_message& asked) const
+{
+    using enum protocol::authentication_code;
+    const auto& allowed = login_.allowed_methods;
+    if (asked.is(ok)) return has_sent_password_ || allowed.none;
+    if (asked.is(cleartext_password)) return allowed.password;
+    if (asked.is(md5_password)) return allowed.md5;
+    return !asked.is(sasl) || allowed.scram;
 }
 
 server_login::outcome server_login::answer(const protocol::authentication_message& asked)

@@ -59,6 +59,7 @@ public:
 private:
     void send_startup_message();
     outcome on_authentication(std::span<const std::byte> body);
+    bool is_allowed(const protocol::authentication_message& asked) const;
     outcome answer(const protocol::authentication_message& asked);
     outcome on_error(std::span<const std::byte> body);
     outcome on_parameter(std::span<const std::byte> body);

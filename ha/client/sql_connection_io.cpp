@@ -3,18 +3,9 @@
 #include "ha/client/login_io.hpp"
 #include "ha/view/error.hpp"
 
-#include <array>
+#include <utility>
 
 namespace pgtorii::ha {
-
-error_code single_row_query::on_row(std::span<const std::byte> body)
-{
-    std::array<reply_column, 5> columns;
-    if (const auto failure = read_columns(body, columns)) return failure;
-    row_.clear();
-    for (const auto& each : columns) row_.emplace_back(each.text);
-    return {};
-}
 
 sql_connection::sql_connection(runtime::executor home, node_config node,
                                runtime::tls_context_ptr tls, std::chrono::milliseconds limit)
@@ -23,7 +14,7 @@ sql_connection::sql_connection(runtime::executor home, node_config node,
       tls_(std::move(tls)),
       deadline_(clock::now() + limit),
       connection_(std::make_shared<runtime::control_connection>(home)),
-      query_(node_.login)
+      client_(node_.login)
 {
 }
 
@@ -40,22 +31,27 @@ runtime::awaitable<error_code> sql_connection::log_in()
     const login_target target{*addresses, node_.hostname,        node_.port,
                               tls_,       node_.connect_timeout, node_.ssl_name,
                               preamble_};
-    co_return co_await connect_and_log_in(*connection_, query_, target, deadline_);
+    co_return co_await connect_and_log_in(*connection_, client_, target, deadline_);
 }
 
 runtime::awaitable<std::string> sql_connection::ask(std::string sql)
 {
     if (!std::exchange(has_tried_login_, true)) failure_ = co_await log_in();
-    if (!failure_) failure_ = query_.failure();
+    if (!failure_) failure_ = client_.failure();
     if (!failure_) {
-        query_.ask(sql);
-        failure_ = co_await converse(*connection_, query_);
-        if (!failure_) failure_ = query_.failure();
+        client_.query(sql);
+        failure_ = co_await converse(*connection_, client_);
+        if (!failure_) failure_ = client_.failure();
     }
     if (connection_->is_late()) failure_ = errc::check_late;
-    cause_ = !query_.refusal().empty() ? query_.refusal() : failure_ ? failure_.message() : "";
-    const bool has_answer = cause_.empty() && !query_.row().empty();
-    co_return has_answer ? query_.row().front() : std::string{};
+    cause_ = !client_.refusal().empty() ? client_.refusal() : failure_ ? failure_.message() : "";
+    co_return std::string{row()[0].text};
+}
+
+const sql_reply& sql_connection::reply() const
+{
+    static const sql_reply none;
+    return failure_ || client_.replies().empty() ? none : client_.reply();
 }
 
 }  // namespace pgtorii::ha

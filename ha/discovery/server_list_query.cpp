@@ -3,7 +3,6 @@
 #include "config/text/text.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "ha/view/number_text.hpp"
-#include "protocol/byte_reader.hpp"
 
 #include <fmt/format.h>
 
@@ -17,7 +16,7 @@ namespace {
 constexpr std::array<std::string_view, 4> server_list_columns{"host", "name", "port", "lag"};
 
 /// Reads milliseconds. A null is an unknown lag, which exceeds any limit.
-std::optional<std::chrono::microseconds> listed_lag_from(const reply_column& value)
+std::optional<std::chrono::microseconds> listed_lag_from(const sql_value& value)
 {
     if (value.is_null) return node_view::delay_of_lost;
     const auto number = fraction_from(value.text);
@@ -28,7 +27,7 @@ std::optional<std::chrono::microseconds> listed_lag_from(const reply_column& val
 }
 
 /// Returns false if the value does not suit the column.
-bool set_listed_column(listed_server& server, std::string_view column, const reply_column& value)
+bool set_listed_column(listed_server& server, std::string_view column, const sql_value& value)
 {
     if (column == "lag") {
         server.lag = listed_lag_from(value);
@@ -42,57 +41,39 @@ bool set_listed_column(listed_server& server, std::string_view column, const rep
     return true;
 }
 
+/// Returns the reason why these are not the columns of a server list, or an empty string.
+std::string check_listed_columns(std::span<const std::string> columns)
+{
+    for (std::size_t i = 0; i < columns.size(); ++i) {
+        if (!std::ranges::contains(server_list_columns, columns[i]) ||
+            std::ranges::contains(columns.first(i), columns[i]))
+            return fmt::format(
+                "the query has an unexpected column {}; the columns are host, name, port and lag",
+                config::in_quotes(columns[i]));
+    }
+    return std::ranges::contains(columns, "host") ? "" : "the query has no column \"host\"";
+}
+
 }  // namespace
 
-void server_list_query::ask(std::string_view sql, int default_port)
+discovery_answer read_server_list(const sql_reply& reply, int default_port)
 {
-    default_port_ = default_port;
-    answer_ = {.failure = "the query returns no result set"};
-    begin_question().query(sql);
-}
-
-void server_list_query::on_answer_message(char type, std::span<const std::byte> body)
-{
-    if (type == 'T') on_description(body);
-    if (type != 'I') server_talk::on_answer_message(type, body);
-}
-
-void server_list_query::on_description(std::span<const std::byte> body)
-{
-    constexpr std::size_t attribute_bytes = 18;  // the RowDescription fields after each column name
-    answer_ = {};
-    columns_.clear();
-    protocol::byte_reader reader(body);
-    for (auto left = reader.uint16(); left > 0; --left) {
-        const auto& name = columns_.emplace_back(reader.string());
-        static_cast<void>(reader.take(attribute_bytes));
-        if (std::ranges::count(server_list_columns, name) == std::ranges::count(columns_, name))
-            continue;
-        answer_.failure = fmt::format(
-            "the query has an unexpected column {}; the columns are host, name, port and lag",
-            config::in_quotes(name));
-        return;
+    if (reply.results.empty()) return {.failure = "the query returns no result set"};
+    const auto& columns = reply.results.back().columns;
+    discovery_answer answer{.failure = check_listed_columns(columns)};
+    // One row past the limit is enough to get the list rejected.
+    for (const auto& row : reply.rows() | std::views::take(config::backend_index_max + 2)) {
+        if (!answer.failure.empty()) break;
+        auto& server = answer.servers.emplace_back();
+        server.port = default_port;
+        for (std::size_t i = 0; i < columns.size(); ++i) {
+            if (!set_listed_column(server, columns[i], row[i]))
+                answer.failure =
+                    fmt::format("invalid number {} in column \"{}\"",
+                                config::in_quotes(row[i].text.substr(0, 40)), columns[i]);
+        }
     }
-    if (std::ranges::count(columns_, "host") == 0)
-        answer_.failure = "the query has no column \"host\"";
-}
-
-error_code server_list_query::on_row(std::span<const std::byte> body)
-{
-    // Stop storing rows past the limit: one extra row is enough to get the list rejected.
-    if (!answer_.failure.empty() || answer_.servers.size() > config::backend_index_max + 1)
-        return {};
-    std::array<reply_column, server_list_columns.size()> row;
-    if (const auto failure = read_columns(body, row)) return failure;
-    auto& server = answer_.servers.emplace_back();
-    server.port = default_port_;
-    for (std::size_t i = 0; i < columns_.size(); ++i) {
-        if (!set_listed_column(server, columns_[i], row[i]))
-            answer_.failure =
-                fmt::format("invalid number {} in column \"{}\"",
-                            config::in_quotes(row[i].text.substr(0, 40)), columns_[i]);
-    }
-    return {};
+    return answer;
 }
 
 }  // namespace pgtorii::ha

@@ -44,7 +44,7 @@ runtime::awaitable<error_code> query_source::open(const node_config& server,
 {
     const auto deadline = clock::now() + source_timeout;
     connection_ = std::make_shared<runtime::control_connection>(home_);
-    list_query_.emplace(server.login);
+    client_.emplace(server.login);
     database_ = server.login.database;
     if (!resolver_ || !resolver_->is_of(server.hostname, server.port))
         resolver_.emplace(home_, server.hostname, server.port);
@@ -52,11 +52,11 @@ runtime::awaitable<error_code> query_source::open(const node_config& server,
     if (!addresses) co_return addresses.error();
     const login_target target{*addresses, server.hostname, server.port, tls,
                               server.connect_timeout};
-    const auto failure = co_await connect_and_log_in(*connection_, *list_query_, target, deadline);
-    if (failure || list_query_->failure()) co_return failure;
+    const auto failure = co_await connect_and_log_in(*connection_, *client_, target, deadline);
+    if (failure || client_->failure()) co_return failure;
     // A blocked query would otherwise outlive its connection, and each attempt would add one.
-    list_query_->ask(fmt::format("SET statement_timeout = '{}s'", source_timeout.count() - 1), 0);
-    co_return co_await converse(*connection_, *list_query_);
+    client_->query(fmt::format("SET statement_timeout = '{}s'", source_timeout.count() - 1));
+    co_return co_await converse(*connection_, *client_);
 }
 
 runtime::awaitable<discovery_answer> query_source::ask(node_config server,
@@ -66,20 +66,20 @@ runtime::awaitable<discovery_answer> query_source::ask(node_config server,
     error_code failure;
     is_asking_ = true;
     if (!connection_) failure = co_await open(server, tls);
-    if (!failure && !list_query_->failure()) {
+    if (!failure && !client_->failure()) {
         connection_->set_deadline(clock::now() + source_timeout);
-        list_query_->ask(sql, default_port);
-        failure = co_await converse(*connection_, *list_query_);
+        client_->query(sql);
+        failure = co_await converse(*connection_, *client_);
     }
-    if (!failure) failure = list_query_->failure();
-    const auto cause = connection_->is_late()            ? "timeout"
-                       : !list_query_->refusal().empty() ? config::printable(list_query_->refusal())
-                       : failure                         ? failure.message()
-                                                         : "";
+    if (!failure) failure = client_->failure();
+    const auto cause = connection_->is_late()        ? "timeout"
+                       : !client_->refusal().empty() ? config::printable(client_->refusal())
+                       : failure                     ? failure.message()
+                                                     : "";
     connection_->set_deadline(clock::time_point::max());
     is_asking_ = false;
     if (std::exchange(must_leave_, false) || !cause.empty()) close();
-    if (cause.empty()) co_return list_query_->answer();
+    if (cause.empty()) co_return read_server_list(client_->reply(), default_port);
     co_return discovery_answer{
         .failure = fmt::format("the query failed on node {}: {}", server.id, cause)};
 }

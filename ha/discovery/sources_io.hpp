@@ -48,7 +48,7 @@ private:
     runtime::executor home_;
     std::optional<address_source> resolver_;
     std::shared_ptr<runtime::control_connection> connection_;
-    std::optional<server_list_query> list_query_;
+    std::optional<sql_client> client_;
     std::string database_;
     bool is_asking_ = false;
     bool must_leave_ = false;

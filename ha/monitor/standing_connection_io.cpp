@@ -68,7 +68,7 @@ void standing_connection::keep(const probe_outcome& outcome)
 {
     close();
     connection_ = outcome.connection;
-    talk_ = outcome.talk;
+    probe_ = outcome.probe;
     is_superuser_ = outcome.seen.facts.is_superuser.value_or(false);
     if (connection_) watch();
 }
@@ -93,9 +93,9 @@ standing_connection::ask(std::string sql, clock::time_point deadline)
     watcher_.reset();
     const auto used = connection_;  // close() may be called meanwhile
     deadline = std::min(deadline, clock::now() + answer_limit);
-    auto values = co_await query_values(*used, *talk_, sql, deadline);
+    auto values = co_await query_values(*used, probe_->client(), sql, deadline);
     if (!connection_) co_return error_code{errc::connection_lost};
-    if (values || (values.error() == errc::server_refused && !talk_->failure()))
+    if (values || (values.error() == errc::server_refused && !probe_->client().failure()))
         watch();
     else
         close();
@@ -107,7 +107,7 @@ runtime::awaitable<probe_outcome> standing_connection::repeat_probe(unsigned ski
 {
     watcher_.reset();
     probe_outcome last{
-        .seen = {}, .connection = std::exchange(connection_, nullptr), .talk = talk_};
+        .seen = {}, .connection = std::exchange(connection_, nullptr), .probe = probe_};
     co_return co_await probe_again(std::move(last), skipped, deadline);
 }
 
@@ -154,7 +154,7 @@ standing_connection::probe_after_same_login(probe_outcome check, const node_conf
 {
     if (is_reusable(node, tls)) {
         const auto state = co_await ask_check(check, session_state_query, deadline);
-        if (!state && (state.error() != errc::server_refused || check.talk->failure())) {
+        if (!state && (state.error() != errc::server_refused || check.probe->client().failure())) {
             disconnect(*check.connection);
             co_return probe_outcome{};
         }
@@ -180,8 +180,8 @@ standing_connection::probe_after_other_login(probe_outcome check, unsigned skipp
     auto outcome = co_await repeat_probe(skipped, deadline);
     if (!outcome.connection) co_return outcome;
     // Read this after the probe: a change must not come between the two unnoticed.
-    const auto login_state =
-        co_await query_values(*outcome.connection, *outcome.talk, login_state_query, deadline);
+    const auto login_state = co_await query_values(*outcome.connection, outcome.probe->client(),
+                                                   login_state_query, deadline);
     if (is_single(start_time, outcome.seen.facts.start_time) &&
         is_single(login_state, login_state_.value_or("")))
         co_return outcome;
@@ -194,7 +194,7 @@ runtime::awaitable<result<std::vector<std::string>>>
 standing_connection::ask_check(const probe_outcome& check, std::string_view sql,
                                clock::time_point deadline)
 {
-    auto values = co_await query_values(*check.connection, *check.talk, sql, deadline);
+    auto values = co_await query_values(*check.connection, check.probe->client(), sql, deadline);
     if (!values && values.error() == errc::server_refused)
         reusable_from_ = clock::now() + login_lifetime;  // do not fill the server's log
     co_return values;

@@ -69,7 +69,7 @@ private:
 
     std::function<void()> on_lost_;
     std::shared_ptr<runtime::control_connection> connection_;
-    std::shared_ptr<probe> talk_;
+    std::shared_ptr<probe> probe_;
     std::shared_ptr<standing_connection*> watcher_;  // null unless the connection is idle
     node_config node_;                               // at the login
     runtime::tls_context_ptr tls_;

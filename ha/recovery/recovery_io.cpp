@@ -52,7 +52,7 @@ struct recovery::job {
 struct recovery::primary_connection {
     primary_connection(runtime::executor home, const check_login& login)
         : connection(std::make_shared<runtime::control_connection>(home)),
-          queries(login)
+          client(login)
     {
     }
     ~primary_connection() { disconnect(*connection); }
@@ -62,13 +62,13 @@ struct recovery::primary_connection {
     /// Returns the error of the last query or login, or an empty string.
     std::string cause_of(error_code failure) const
     {
-        if (!queries.refusal().empty()) return queries.refusal();
-        if (!failure) failure = queries.failure();
+        if (!client.refusal().empty()) return client.refusal();
+        if (!failure) failure = client.failure();
         return failure ? failure.message() : std::string{};
     }
 
     std::shared_ptr<runtime::control_connection> connection;
-    recovery_queries queries;
+    sql_client client;
 };
 
 recovery::recovery(boost::asio::io_context& control, shared_recovery_progress& published,
@@ -146,14 +146,14 @@ runtime::awaitable<outcome> recovery::run_scripts(const recovery_plan& plan)
     if (!cause.empty()) co_return source_is_unreachable(plan, cause);
     if (!plan.first_stage_command.empty()) {
         enter(recovery_step::first_stage, plan);
-        primary.queries.run_first_stage(plan);
-        const auto failure = co_await converse(*primary.connection, primary.queries);
+        recovery_queries::run_first_stage(primary.client, plan);
+        const auto failure = co_await converse(*primary.connection, primary.client);
         cause = primary.cause_of(failure);
         if (!cause.empty()) co_return first_stage_failed(plan, cause);
     }
     enter(recovery_step::remote_start, plan);
-    primary.queries.start_target(plan);
-    const auto failure = co_await converse(*primary.connection, primary.queries);
+    recovery_queries::start_target(primary.client, plan);
+    const auto failure = co_await converse(*primary.connection, primary.client);
     cause = primary.cause_of(failure);
     if (!cause.empty()) co_return remote_start_failed(cause);
     co_return std::nullopt;
@@ -169,11 +169,11 @@ runtime::awaitable<std::string> recovery::log_in(primary_connection& source_serv
     if (!addresses) co_return addresses.error().message();
     const login_target target{*addresses, plan.source.hostname, plan.source.port, tls_,
                               plan.connect_timeout};
-    auto failure = co_await connect_and_log_in(*source_server.connection, source_server.queries,
+    auto failure = co_await connect_and_log_in(*source_server.connection, source_server.client,
                                                target, deadline);
-    if (!failure && !source_server.queries.failure()) {
-        source_server.queries.disable_timeouts();
-        failure = co_await converse(*source_server.connection, source_server.queries);
+    if (!failure && !source_server.client.failure()) {
+        recovery_queries::disable_timeouts(source_server.client);
+        failure = co_await converse(*source_server.connection, source_server.client);
     }
     if (source_server.connection->is_late()) failure = errc::check_late;
     source_server.connection->set_deadline(clock::time_point::max());

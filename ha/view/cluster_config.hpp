@@ -10,6 +10,15 @@
 
 namespace pgtorii::ha {
 
+/// The authentication methods that a server may use, as in libpq's require_auth.
+struct login_methods {
+    bool none = true;
+    bool password = true;
+    bool md5 = true;
+    bool scram = true;
+    friend bool operator==(const login_methods&, const login_methods&) = default;
+};
+
 /// As whom a check logs in. An empty password: only servers that ask for none let it in.
 struct check_login {
     std::string user;
@@ -17,6 +26,8 @@ struct check_login {
     std::string password;
     std::string application_name{};       ///< Empty: none is told.
     bool allows_password_command = true;  ///< server_password_command may override `password`.
+    std::string options{};                ///< The startup parameter of that name.
+    login_methods allowed_methods{};
     friend bool operator==(const check_login&, const check_login&) = default;
 };
 

@@ -19,6 +19,8 @@ const char* text_of(errc value)
     case errc::password_missing: return "server asks for a password, and none is configured";
     case errc::authentication_unsupported:
         return "server asks for an authentication method that is not supported";
+    case errc::authentication_forbidden:
+        return "server uses an authentication method that require_auth does not allow";
     case errc::server_refused: return "server rejected the request";
     case errc::delays_malformed: return "output is not one line with one number for each standby";
     case errc::called_down: return "marked down in backend_down_request (health_check_test)";

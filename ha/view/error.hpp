@@ -25,6 +25,7 @@ enum class errc {
     password_needs_tls,
     other_server,
     identity_unknown,
+    authentication_forbidden,
 };
 
 /// The category of errc; its messages are for operators.

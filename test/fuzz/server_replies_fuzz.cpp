@@ -18,7 +18,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -187,27 +186,20 @@ private:
     std::uint32_t tag_ = 0;
 };
 
-auto probe_result_for(const std::vector<bytes>& pieces)
+/// The probe gets one byte at a time, because the input answers before it is asked.
+void check_probe(bytes all)
 {
     ha::probe probe{{.user = "user", .database = "postgres", .password = "secret"}};
-    for (const auto piece : pieces) probe.on_bytes(piece);
-    probe.on_end();
+    auto& client = probe.client();
+    do {
+        for (; !client.is_done() && !all.empty(); all = all.subspan(1))
+            client.on_bytes(all.first(1));
+        if (!client.is_done()) client.on_end();
+    } while (probe.advance());
     const auto seen = probe.take_result();
     const auto& facts = seen.facts;
     require((seen.verdict == ha::verdict::answered) == !seen.failure);
     require(facts.connection_count_max >= 0 && facts.received_lsn >= facts.lsn);
-    return std::tuple{seen.verdict,
-                      seen.failure,
-                      seen.sqlstate,
-                      seen.message,
-                      seen.unsupported,
-                      facts.in_recovery,
-                      facts.timeline,
-                      facts.lsn,
-                      facts.system_identifier,
-                      facts.replay,
-                      facts.receivers.size(),
-                      facts.synchronous_names};
 }
 
 /// Checks that the query cache keeps all rows of an answer that came whole and without an error,
@@ -255,6 +247,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         if (!reply_checker.take(type, body)) break;
     }
     check_recording(replies, data[0]);
-    require(probe_result_for(pieces) == probe_result_for({all}));
+    check_probe(all);
     return 0;
 }

@@ -222,6 +222,19 @@ def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(clus
         user.wait_for_pooling_and_balancing()
 
 
+def test_init_takes_the_connection_strings_that_psql_takes(cluster):
+    user = UnprivilegedUser(cluster)
+    user.write(".pg_service.conf", f"[other]\nport=1\n\n[shop]\n# the primary\nhost=127.0.0.1\n"
+                                   f"port={cluster.primary.port}\nuser=alice\npassword={PASSWORDS['boss']}\n")
+    conninfo = ("service=shop user=boss channel_binding=prefer gssencmode=disable keepalives_idle=1"
+                " options=-cwork_mem=8MB ssl_min_protocol_version=TLSv1.3 fallback_application_name=x")
+    variables = {"PGPORT": "1", "PGSERVICEFILE": str(user.home / ".pg_service.conf")}
+    assert user.run(f"psql -XAtc 'SELECT current_user' '{conninfo}'", **variables) == "boss\n"
+    user.run(f"pgtorii init '{conninfo} require_auth=scram-sha-256'", PGPORT="1")
+    written = (user.home / "pgpool.conf").read_text()
+    assert all(f"= {each.port}" in written for each in cluster.servers) and "work_mem" not in written
+
+
 def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
     user = UnprivilegedUser(cluster)
     standby = f"host=127.0.0.1 port={cluster.standbys[0].port} user=boss"
@@ -233,6 +246,11 @@ def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
             (f"--standby 127.0.0.1:{harness.hold_port()} '{user.conninfo}'", PASSWORDS["boss"], "refused"),
             ("\"password='hidden host=x\"", "", "invalid connection string"),
             ("'hots=x'", "", '"hots" is not supported'),
+            (f"'{user.conninfo} channel_binding=require'", PASSWORDS["boss"], '"channel_binding" is not supported'),
+            (f"'{user.conninfo} require_auth=md5'", PASSWORDS["boss"], "require_auth does not allow"),
+            (f"'{user.conninfo} user=postgres require_auth=!none'", "", "require_auth does not allow"),
+            (f"'{user.conninfo} options=-cwork_mem=much'", PASSWORDS["boss"], "work_mem"),
+            ("service=missing", "", 'service "missing" not found'),
             ("port=99999", "", "invalid port"), ("", "", "one connection string")):
         done = user.call(f"pgtorii init {arguments}", PGPASSWORD=password)
         assert done.returncode == 1 and words in done.stdout and "hidden" not in done.stdout, done

@@ -79,9 +79,43 @@ message_buffer words_of_standby()
     return out;
 }
 
+/// Drives a probe. It gets one byte at a time, because these servers answer before they are asked.
+class driven_probe {
+public:
+    explicit driven_probe(const check_login& as, look_for what = look_for::role) : probe_(as, what)
+    {
+    }
+
+    sql_client* operator->() { return &probe_.client(); }
+    bool is_done() const { return is_done_; }
+    observation take_result() { return probe_.take_result(); }
+    void on_bytes(std::span<const std::byte> bytes)
+    {
+        for (const auto byte : bytes) {
+            if (is_done_) return;
+            probe_.client().on_bytes({&byte, 1});
+            advance();
+        }
+    }
+    void on_end()
+    {
+        probe_.client().on_end();
+        advance();
+    }
+
+private:
+    void advance()
+    {
+        while (!is_done_ && probe_.client().is_done()) is_done_ = !probe_.advance();
+    }
+
+    probe probe_;
+    bool is_done_ = false;
+};
+
 observation outcome_of(const message_buffer& said, const check_login& as = login)
 {
-    probe talk(as);
+    driven_probe talk(as);
     talk.on_bytes(said.bytes());
     if (!talk.is_done()) talk.on_end();
     return talk.take_result();
@@ -120,15 +154,15 @@ std::vector<std::string> questions_in(std::span<const std::byte> sent)
 
 TEST_CASE("A probe says who it is, asks its questions at once, and keeps the connection")
 {
-    probe talk(login);
+    driven_probe talk(login);
     message_buffer expected;
     expected.startup_message("monitor", "postgres", {});
-    CHECK(std::ranges::equal(talk.output(), expected.bytes()));
-    talk.on_sent();
-    CHECK(talk.output().empty());
+    CHECK(std::ranges::equal(talk->output(), expected.bytes()));
+    talk->on_sent();
+    CHECK(talk->output().empty());
 
     talk.on_bytes(start_of_server().bytes());
-    const auto questions = questions_in(talk.output());
+    const auto questions = questions_in(talk->output());
     REQUIRE(questions.size() == 5);
     CHECK(questions[0] == "SELECT pg_catalog.pg_is_in_recovery()");
     CHECK(questions[1].find("pg_last_wal_replay_lsn") != std::string::npos);
@@ -137,20 +171,20 @@ TEST_CASE("A probe says who it is, asks its questions at once, and keeps the con
 
 TEST_CASE("A health check is over when it has logged in, and keeps the connection")
 {
-    probe talk(login, look_for::life);
-    talk.on_sent();
+    driven_probe talk(login, look_for::life);
+    talk->on_sent();
     talk.on_bytes(start_of_server().bytes());
     CHECK(talk.is_done());
-    CHECK(talk.output().empty());
+    CHECK(talk->output().empty());
     CHECK(talk.take_result().verdict == verdict::answered);
 }
 
 TEST_CASE("Servers older than 10 are asked by their names of functions")
 {
-    probe talk(login);
-    talk.on_sent();
+    driven_probe talk(login);
+    talk->on_sent();
     talk.on_bytes(start_of_server("9.6.24").bytes());
-    const auto questions = questions_in(talk.output());
+    const auto questions = questions_in(talk->output());
     REQUIRE(questions.size() == 5);
     CHECK(questions[1].find("pg_last_xlog_replay_location") != std::string::npos);
     CHECK(questions[2].find("pg_xlogfile_name") != std::string::npos);
@@ -245,10 +279,29 @@ TEST_CASE("A server that shuts down between questions says no, too")
     CHECK(seen.sqlstate == "57P01");
 }
 
+TEST_CASE("An answer stays valid if the server says goodbye in the same read")
+{
+    probe check(login);
+    check.client().on_bytes(start_of_server().bytes());
+    REQUIRE(check.advance());
+    auto said = words_of_primary();
+    add_error(said, "FATAL", "57P01");
+    check.client().on_bytes(said.bytes().subspan(start_of_server().size()));
+    REQUIRE_FALSE(check.advance());
+    check_primary(check.take_result());
+
+    check.restart(0);
+    REQUIRE(check.advance());
+    REQUIRE_FALSE(check.advance());
+    const auto seen = check.take_result();
+    CHECK(seen.verdict == verdict::refused);
+    CHECK(seen.sqlstate == "57P01");
+}
+
 TEST_CASE("Passwords are given when they are asked for")
 {
-    probe talk(login);
-    talk.on_sent();
+    driven_probe talk(login);
+    talk->on_sent();
     message_buffer asked;
     message_buffer expected;
     SECTION("in clear")
@@ -263,7 +316,7 @@ TEST_CASE("Passwords are given when they are asked for")
         expected.password_message(*protocol::md5_response("monitor", "secret", salt));
     }
     talk.on_bytes(asked.bytes());
-    CHECK(std::ranges::equal(talk.output(), expected.bytes()));
+    CHECK(std::ranges::equal(talk->output(), expected.bytes()));
     talk.on_bytes(words_of_primary().bytes());
     REQUIRE(talk.is_done());
     CHECK(talk.take_result().verdict == verdict::answered);
@@ -275,27 +328,27 @@ TEST_CASE("Keys of SCRAM are made by whom the driver chooses, and once for each 
     REQUIRE(verifier.has_value());
     for (const bool is_first : {true, false}) {
         protocol::scram_server server{*verifier, "nonce"};
-        probe talk(login);
-        talk.on_sent();
+        driven_probe talk(login);
+        talk->on_sent();
         message_buffer said;
         const std::array<std::string_view, 1> mechanisms{"SCRAM-SHA-256"};
         said.authentication_sasl(mechanisms);
         talk.on_bytes(said.bytes());
-        const auto body = [&] { return talk.output().subspan(protocol::frame_header::size); };
+        const auto body = [&] { return talk->output().subspan(protocol::frame_header::size); };
         const auto first = protocol::read_sasl_initial_response(body());
         REQUIRE(first.has_value());
         const auto challenge = server.client_first(first->mechanism, *first->data);
-        talk.on_sent();
+        talk->on_sent();
         said.clear();
         said.authentication_sasl_continue(*challenge);
         talk.on_bytes(said.bytes());
-        CHECK(static_cast<bool>(talk.missing_keys()) == is_first);
+        CHECK(static_cast<bool>(talk->missing_keys()) == is_first);
         if (is_first) {
-            CHECK(talk.output().empty());
-            const auto make = talk.missing_keys();
-            talk.on_keys(make());
+            CHECK(talk->output().empty());
+            const auto make = talk->missing_keys();
+            talk->on_keys(make());
         }
-        CHECK_FALSE(talk.missing_keys());
+        CHECK_FALSE(talk->missing_keys());
         const auto proof = server.client_final(protocol::as_text(body()));
         REQUIRE(proof.has_value());
         said.clear();
@@ -347,12 +400,12 @@ TEST_CASE("Authentication that we don't speak is a refusal")
 TEST_CASE("A SCRAM exchange that the server does not finish lets nobody in")
 {
     const std::array<std::string_view, 2> mechanisms{"SCRAM-SHA-256-PLUS", "SCRAM-SHA-256"};
-    probe talk(login);
-    talk.on_sent();
+    driven_probe talk(login);
+    talk->on_sent();
     message_buffer said;
     said.authentication_sasl(mechanisms);
     talk.on_bytes(said.bytes());
-    REQUIRE(talk.output()[0] == std::byte{'p'});
+    REQUIRE(talk->output()[0] == std::byte{'p'});
     said.clear();
     SECTION("it goes on without a proof")
     {
@@ -483,7 +536,7 @@ TEST_CASE("Pieces of any size make the same conversation, and an end anywhere is
     const auto said = words_of_primary();
     for (std::size_t cut = 0; cut < said.size(); ++cut) {
         INFO("cut at " << cut);
-        probe whole(login);
+        driven_probe whole(login);
         whole.on_bytes(said.bytes().first(cut));
         REQUIRE_FALSE(whole.is_done());
         whole.on_bytes(said.bytes().subspan(cut));
@@ -491,7 +544,7 @@ TEST_CASE("Pieces of any size make the same conversation, and an end anywhere is
         REQUIRE(whole.take_result().facts.lsn == 0x16'B374'D848);
 
         const auto seen = [&] {
-            probe talk(login);
+            driven_probe talk(login);
             talk.on_bytes(said.bytes().first(cut));
             talk.on_end();
             return talk.take_result();
@@ -499,7 +552,7 @@ TEST_CASE("Pieces of any size make the same conversation, and an end anywhere is
         REQUIRE(seen.verdict == verdict::absent);
         REQUIRE(seen.failure == errc::connection_lost);
     }
-    probe talk(login);
+    driven_probe talk(login);
     for (const auto byte : said.bytes()) talk.on_bytes({&byte, 1});
     REQUIRE(talk.is_done());
     check_primary(talk.take_result());
@@ -517,12 +570,12 @@ TEST_CASE("Bytes without sense never do harm")
         for (std::size_t i = 0; i <= any(8) && !said.empty(); ++i) {
             said[any(said.size())] = static_cast<std::byte>(any(256));
         }
-        probe talk(login);
+        driven_probe talk(login);
         std::span<const std::byte> rest = said;
         while (!rest.empty()) {
             const auto piece = rest.first(1 + any(rest.size()));
             talk.on_bytes(piece);
-            talk.on_sent();
+            talk->on_sent();
             rest = rest.subspan(piece.size());
         }
         if (!talk.is_done()) talk.on_end();

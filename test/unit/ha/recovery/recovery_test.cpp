@@ -64,7 +64,7 @@ recovery_plan plan_for_node_2()
     return std::get<recovery_plan>(plan_recovery(four_nodes(), settings_of_recovery(), 2));
 }
 
-void log_in(recovery_queries& session)
+void log_in(sql_client& session)
 {
     const std::array<std::byte, 4> secret{};
     message_buffer reply;
@@ -74,7 +74,7 @@ void log_in(recovery_queries& session)
 }
 
 /// Returns the bytes that were sent, with each zero byte replaced by "|".
-std::string sent_text(recovery_queries& session)
+std::string sent_text(sql_client& session)
 {
     auto sent = std::string(protocol::as_text(session.output()));
     session.on_sent();
@@ -134,16 +134,16 @@ TEST_CASE("The seven arguments of the recovery script are bound as parameters")
     auto plan = plan_for_node_2();
     plan.first_stage_command = "it's.sh";
     plan.source.hostname = "/run/postgresql";
-    recovery_queries session(plan.login);
+    sql_client session(plan.login);
     log_in(session);
-    session.disable_timeouts();
+    recovery_queries::disable_timeouts(session);
     CHECK(sent_text(session).find("'statement_timeout'") != std::string::npos);
     message_buffer reply;
     reply.command_complete("SELECT 1").ready_for_query('I');
     session.on_bytes(reply.bytes());
     REQUIRE(session.is_done());
 
-    session.run_first_stage(plan);
+    recovery_queries::run_first_stage(session, plan);
     auto sent = sent_text(session);
     const auto bind = sent.find("SELECT pgpool_recovery(");
     REQUIRE(bind != std::string::npos);
@@ -162,9 +162,9 @@ TEST_CASE("The seven arguments of the recovery script are bound as parameters")
 TEST_CASE("A failed recovery call keeps the primary's error message until the next call")
 {
     const auto plan = plan_for_node_2();
-    recovery_queries session(plan.login);
+    sql_client session(plan.login);
     log_in(session);
-    session.start_target(plan);
+    recovery_queries::start_target(session, plan);
     CHECK(sent_text(session).find("SELECT pgpool_remote_start(") != std::string::npos);
     message_buffer reply;
     reply.error_response({.severity = "ERROR",
@@ -178,14 +178,14 @@ TEST_CASE("A failed recovery call keeps the primary's error message until the ne
     CHECK_FALSE(session.failure());
     CHECK(text_of(remote_start_failed(session.refusal())) ==
           "executing remote start failed with error: \"pgpool_remote_start failed\"");
-    session.start_target(plan);
+    recovery_queries::start_target(session, plan);
     CHECK(session.refusal().empty());
 }
 
 TEST_CASE("A rejected login of recovery_user is reported with the primary's message")
 {
     const auto plan = plan_for_node_2();
-    recovery_queries session(plan.login);
+    sql_client session(plan.login);
     message_buffer reply;
     reply.error_response({.severity = "FATAL",
                           .sqlstate = "28000",

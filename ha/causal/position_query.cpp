@@ -1,12 +1,9 @@
-#include "ha/causal/position_talk.hpp"
+#include "ha/causal/position_query.hpp"
 
-#include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
-#include "protocol/server_messages.hpp"
 
 #include <fmt/format.h>
 
-#include <array>
 #include <string>
 #include <string_view>
 
@@ -73,7 +70,7 @@ std::uint64_t page_start_of(std::uint64_t lsn, std::uint32_t segment_offset, std
     return lsn;
 }
 
-std::optional<wal_position> position_of_primary(std::span<const reply_column> row)
+std::optional<wal_position> position_of_primary(const sql_row& row)
 {
     const auto lsn = lsn_from(row[0].text);
     const auto timeline = timeline_from(row[1].text);
@@ -85,7 +82,7 @@ std::optional<wal_position> position_of_primary(std::span<const reply_column> ro
                         .xid = number_from<std::uint64_t>(row[4].text, 10).value_or(0)};
 }
 
-std::optional<wal_position> position_of_standby(std::span<const reply_column> row)
+std::optional<wal_position> position_of_standby(const sql_row& row)
 {
     const auto lsn = lsn_from(row[0].text);
     const auto timeline = number_from<std::uint32_t>(row[1].text, 10);
@@ -98,11 +95,11 @@ std::optional<wal_position> position_of_standby(std::span<const reply_column> ro
 
 }  // namespace
 
-void position_talk::ask(bool of_primary, bool with_snapshot)
+void position_query::send(sql_client& client, bool of_primary, bool with_snapshot)
 {
     const bool with_marker = of_primary && with_snapshot && !crash_marker_;
     const auto sql = [&] {
-        const auto& texts = is_older_than_10() ? texts_before_10 : texts_since_10;
+        const auto& texts = client.login().is_older_than_10() ? texts_before_10 : texts_since_10;
         const auto plain =
             of_primary ? std::string{texts.of_primary}
                        : fmt::format("{}, {} WHERE pg_catalog.pg_is_in_recovery()",
@@ -112,44 +109,32 @@ void position_talk::ask(bool of_primary, bool with_snapshot)
                            of_primary ? snapshot_columns.of_primary : snapshot_columns.of_standby,
                            with_marker ? crash_marker_column : "", plain);
     };
-    // The user may lack the privilege for the start time.
-    if (!of_primary && !is_identified_ && !may_prepare_ && !refusal().empty() && was_denied_)
-        may_identify_ = false;
-    // A pooler in front of the server may not keep prepared statements.
-    may_prepare_ = may_prepare_ && refusal().empty();
-    auto& out = begin_question();
-    if (may_prepare_ && !with_marker) {
-        const auto name = position_statement_name(of_primary, with_snapshot);
-        if (prepared_.insert(name).second) out.parse(name, sql());
-        out.bind({}, name).execute({}).sync();
-    } else {
-        out.query(sql());
+    if (const auto& error = client.error()) {
+        // The user may lack the privilege for the start time.
+        if (!of_primary && !is_identified_ && !may_prepare_ && error->sqlstate.starts_with("42"))
+            may_identify_ = false;
+        // A pooler in front of the server may not keep prepared statements.
+        may_prepare_ = false;
     }
     asks_primary_ = of_primary;
-    position_.reset();
+    if (!may_prepare_ || with_marker) return client.query(sql());
+    const auto name = position_statement_name(of_primary, with_snapshot);
+    const auto text = client.is_prepared(name) ? std::string{} : sql();
+    client.execute({{.text = text, .name = name}});
 }
 
-void position_talk::on_answer_message(char type, std::span<const std::byte> body)
+std::optional<wal_position> position_query::read(const sql_reply& reply)
 {
-    if (type == 'E')
-        was_denied_ = protocol::read_error(body).sqlstate.value_or("").starts_with("42");
-    server_talk::on_answer_message(type, body);
-}
-
-error_code position_talk::on_row(std::span<const std::byte> body)
-{
-    std::array<reply_column, 7> row;
-    if (const auto failure = read_columns(body, row)) return failure;
-    position_ = asks_primary_ ? position_of_primary(row) : position_of_standby(row);
-    is_identified_ = is_identified_ || (position_ && position_->server != 0);
+    const auto& row = reply.last_row();
+    auto position = asks_primary_ ? position_of_primary(row) : position_of_standby(row);
+    is_identified_ = is_identified_ || (position && position->server != 0);
     if (!crash_marker_) crash_marker_ = number_from<std::uint64_t>(row[6].text, 10);
     const auto ended_count = number_from<std::uint64_t>(row[5].text, 10);
-    if (position_ && ended_count && crash_marker_) {
+    if (position && ended_count && crash_marker_) {
         constexpr std::uint64_t spread = 0x9e37'79b9'7f4a'7c15U;
-        position_->snapshot =
-            (*crash_marker_ * spread + position_->timeline) * spread + *ended_count;
+        position->snapshot = (*crash_marker_ * spread + position->timeline) * spread + *ended_count;
     }
-    return {};
+    return position;
 }
 
 }  // namespace pgtorii::ha

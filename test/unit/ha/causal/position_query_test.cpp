@@ -1,4 +1,4 @@
-#include "ha/causal/position_talk.hpp"
+#include "ha/causal/position_query.hpp"
 
 #include "ha/view/error.hpp"
 #include "protocol/byte_reader.hpp"
@@ -47,16 +47,27 @@ message_buffer error_of(std::string severity)
 
 const check_login monitor{.user = "monitor", .database = "postgres", .password = ""};
 
-void log_in(position_talk& talk, std::string_view version = "15.4")
+struct sampled_server {
+    void ask(bool of_primary, bool with_snapshot = false)
+    {
+        query.send(client, of_primary, with_snapshot);
+    }
+    std::optional<wal_position> position() { return query.read(client.reply()); }
+
+    sql_client client{monitor};
+    position_query query;
+};
+
+void log_in(sampled_server& server, std::string_view version = "15.4")
 {
-    talk.on_sent();
-    talk.on_bytes(start_for_position(version).bytes());
+    server.client.on_sent();
+    server.client.on_bytes(start_for_position(version).bytes());
 }
 
-std::string question_in(position_talk& talk)
+std::string question_in(sampled_server& server)
 {
-    auto sent = std::string(protocol::as_text(talk.output()));
-    talk.on_sent();
+    auto sent = std::string(protocol::as_text(server.client.output()));
+    server.client.on_sent();
     return sent;
 }
 
@@ -64,39 +75,39 @@ std::string question_in(position_talk& talk)
 
 TEST_CASE("One connection serves many questions, and answers have position and timeline")
 {
-    position_talk talk(monitor);
-    CHECK_FALSE(talk.is_done());
-    talk.on_sent();
-    talk.on_bytes(start_for_position().bytes());
-    REQUIRE(talk.is_done());
-    CHECK_FALSE(talk.failure());
+    sampled_server server;
+    CHECK_FALSE(server.client.is_done());
+    server.client.on_sent();
+    server.client.on_bytes(start_for_position().bytes());
+    REQUIRE(server.client.is_done());
+    CHECK_FALSE(server.client.failure());
 
-    talk.ask(true);
-    CHECK_FALSE(talk.is_done());
-    CHECK(question_in(talk).find("pg_current_wal_insert_lsn()") != std::string::npos);
-    talk.on_bytes(answer_of({"1/10", "000000030000000100000000", "16", "8192"}).bytes());
-    REQUIRE(talk.is_done());
-    CHECK(talk.position() == position{.lsn = 0x1'0000'0010, .timeline = 3});
+    server.ask(true);
+    CHECK_FALSE(server.client.is_done());
+    CHECK(question_in(server).find("pg_current_wal_insert_lsn()") != std::string::npos);
+    server.client.on_bytes(answer_of({"1/10", "000000030000000100000000", "16", "8192"}).bytes());
+    REQUIRE(server.client.is_done());
+    CHECK(server.position() == position{.lsn = 0x1'0000'0010, .timeline = 3});
 
-    talk.ask(false);
-    CHECK_FALSE(talk.position());
-    CHECK(question_in(talk).find("pg_last_wal_replay_lsn()") != std::string::npos);
+    server.ask(false);
+    CHECK_FALSE(server.position());
+    CHECK(question_in(server).find("pg_last_wal_replay_lsn()") != std::string::npos);
     const auto said = answer_of({"0/FF", "12"});
     for (const auto byte : said.bytes()) {
-        talk.on_bytes(std::span(&byte, 1));
+        server.client.on_bytes(std::span(&byte, 1));
     }
-    REQUIRE(talk.is_done());
-    CHECK(talk.position() == position{.lsn = 0xff, .timeline = 12});
+    REQUIRE(server.client.is_done());
+    CHECK(server.position() == position{.lsn = 0xff, .timeline = 12});
 }
 
 TEST_CASE("The query for a position is prepared once, unless the server has refused it")
 {
-    position_talk talk(monitor);
-    log_in(talk);
-    const auto ask = [&talk](const message_buffer& answer) {
-        talk.ask(true);
-        auto sent = question_in(talk);
-        talk.on_bytes(answer.bytes());
+    sampled_server server;
+    log_in(server);
+    const auto ask = [&server](const message_buffer& answer) {
+        server.ask(true);
+        auto sent = question_in(server);
+        server.client.on_bytes(answer.bytes());
         return sent;
     };
     const auto answer = answer_of({"1/10", "000000030000000100000000", "16", "8192"});
@@ -125,104 +136,104 @@ TEST_CASE("Right behind a page's header nothing has been written: the page's sta
     };
     for (const auto& each : cases) {
         INFO(each.lsn);
-        position_talk talk(monitor);
-        log_in(talk);
-        talk.ask(true);
-        talk.on_bytes(
+        sampled_server server;
+        log_in(server);
+        server.ask(true);
+        server.client.on_bytes(
             answer_of({each.lsn, "000000010000000000000004", each.offset, "8192"}).bytes());
-        REQUIRE(talk.position());
-        CHECK(talk.position()->lsn == each.expected);
+        REQUIRE(server.position());
+        CHECK(server.position()->lsn == each.expected);
     }
 }
 
 TEST_CASE("Servers older than 10 are asked for positions by their own names")
 {
-    position_talk talk(monitor);
-    log_in(talk, "9.6.24");
-    talk.ask(true);
-    CHECK(question_in(talk).find("pg_current_xlog_insert_location()") != std::string::npos);
+    sampled_server server;
+    log_in(server, "9.6.24");
+    server.ask(true);
+    CHECK(question_in(server).find("pg_current_xlog_insert_location()") != std::string::npos);
 }
 
 TEST_CASE("A server without a position has none, and may be asked again")
 {
-    position_talk talk(monitor);
-    log_in(talk);
-    talk.ask(true);
-    talk.on_sent();
+    sampled_server server;
+    log_in(server);
+    server.ask(true);
+    server.client.on_sent();
     SECTION("an error")
     {
         auto said = error_of("ERROR");
         said.ready_for_query('I');
-        talk.on_bytes(said.bytes());
+        server.client.on_bytes(said.bytes());
     }
     SECTION("nulls")
     {
-        talk.on_bytes(answer_of({std::nullopt, std::nullopt, "1"}).bytes());
+        server.client.on_bytes(answer_of({std::nullopt, std::nullopt, "1"}).bytes());
     }
     SECTION("no timeline")
     {
-        talk.on_bytes(answer_of({"0/1", std::nullopt, "0"}).bytes());
+        server.client.on_bytes(answer_of({"0/1", std::nullopt, "0"}).bytes());
     }
     SECTION("words")
     {
-        talk.on_bytes(answer_of({"here", std::nullopt, "1"}).bytes());
+        server.client.on_bytes(answer_of({"here", std::nullopt, "1"}).bytes());
     }
     SECTION("no row")
     {
         message_buffer said;
         said.row_description({"a"});
         said.command_complete("SELECT 0").ready_for_query('I');
-        talk.on_bytes(said.bytes());
+        server.client.on_bytes(said.bytes());
     }
-    REQUIRE(talk.is_done());
-    CHECK_FALSE(talk.failure());
-    CHECK_FALSE(talk.position());
-    talk.ask(false);
-    talk.on_bytes(answer_of({"0/1", "1"}).bytes());
-    CHECK(talk.position());
+    REQUIRE(server.client.is_done());
+    CHECK_FALSE(server.client.failure());
+    CHECK_FALSE(server.position());
+    server.ask(false);
+    server.client.on_bytes(answer_of({"0/1", "1"}).bytes());
+    CHECK(server.position());
 }
 
 TEST_CASE("What doesn't fit ends the conversation")
 {
-    position_talk talk(monitor);
+    sampled_server server;
     SECTION("a refused log-in")
     {
-        talk.on_bytes(error_of("FATAL").bytes());
-        CHECK(talk.failure() == errc::server_refused);
+        server.client.on_bytes(error_of("FATAL").bytes());
+        CHECK(server.client.failure() == errc::server_refused);
     }
     SECTION("a password that we have not")
     {
         message_buffer said;
         said.authentication_cleartext_password();
-        talk.on_bytes(said.bytes());
-        CHECK(talk.failure() == errc::password_missing);
+        server.client.on_bytes(said.bytes());
+        CHECK(server.client.failure() == errc::password_missing);
     }
     SECTION("a goodbye while idle")
     {
-        log_in(talk);
-        talk.on_bytes(error_of("FATAL").bytes());
-        CHECK(talk.failure() == errc::server_refused);
+        log_in(server);
+        server.client.on_bytes(error_of("FATAL").bytes());
+        CHECK(server.client.failure() == errc::server_refused);
     }
     SECTION("an answer to nothing")
     {
-        log_in(talk);
-        talk.on_bytes(answer_of({"0/1", "1"}).bytes());
-        CHECK(talk.failure() == errc::reply_unexpected);
+        log_in(server);
+        server.client.on_bytes(answer_of({"0/1", "1"}).bytes());
+        CHECK(server.client.failure() == errc::reply_unexpected);
     }
     SECTION("the end")
     {
-        log_in(talk);
-        talk.ask(true);
-        talk.on_end();
-        CHECK(talk.failure() == errc::connection_lost);
+        log_in(server);
+        server.ask(true);
+        server.client.on_end();
+        CHECK(server.client.failure() == errc::connection_lost);
     }
     SECTION("a changed parameter is no trouble")
     {
-        log_in(talk);
+        log_in(server);
         message_buffer said;
         said.parameter_status("TimeZone", "UTC");
-        talk.on_bytes(said.bytes());
-        CHECK_FALSE(talk.failure());
+        server.client.on_bytes(said.bytes());
+        CHECK_FALSE(server.client.failure());
     }
 }
 
@@ -230,17 +241,18 @@ TEST_CASE("A snapshot is identified by its ended transactions, its timeline and 
 {
     const auto snapshot_of = [](std::string_view file, std::string_view ended,
                                 std::string_view marker) {
-        position_talk talk(monitor);
-        log_in(talk);
-        talk.ask(true, true);
-        CHECK(question_in(talk).find("stat_reset_time") != std::string::npos);
-        talk.on_bytes(answer_of({"1/10", file, "16", "8192", "700", ended, marker}).bytes());
-        const auto first = talk.position().value();
+        sampled_server server;
+        log_in(server);
+        server.ask(true, true);
+        CHECK(question_in(server).find("stat_reset_time") != std::string::npos);
+        server.client.on_bytes(
+            answer_of({"1/10", file, "16", "8192", "700", ended, marker}).bytes());
+        const auto first = server.position().value();
         CHECK(first.xid == 700);
-        talk.ask(true, true);
-        CHECK(question_in(talk).find("stat_reset_time") == std::string::npos);
-        talk.on_bytes(answer_of({"1/90", file, "144", "8192", "700", ended}).bytes());
-        CHECK(talk.position().value().snapshot == first.snapshot);
+        server.ask(true, true);
+        CHECK(question_in(server).find("stat_reset_time") == std::string::npos);
+        server.client.on_bytes(answer_of({"1/90", file, "144", "8192", "700", ended}).bytes());
+        CHECK(server.position().value().snapshot == first.snapshot);
         return first.snapshot;
     };
     constexpr std::string_view file = "000000030000000100000000";
