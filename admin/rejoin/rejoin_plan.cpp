@@ -118,8 +118,13 @@ plan decide(const local_facts& local, const primary_facts& primary, permissions 
     const auto stale_primary_reason =
         local.interrupted_run ? "" : why_primary_may_be_stale(local, primary, fork);
     if (!stale_primary_reason.empty() && !permitted.discards_newer) {
-        return {action::refuse, stale_primary_reason,
-                "This server may have the latest data. If it does not, use --discard-newer."};
+        // Whichever data is to be kept, a server whose successor runs must not accept writes.
+        return {.what = action::refuse,
+                .reason = stale_primary_reason,
+                .hint =
+                    "This server may have the latest data. If it does not, use --discard-newer.",
+                .forbids_start =
+                    !local.is_standby && local.history.back().id < primary.history.back().id};
     }
     plan chosen;
     bool has_diverged = true;

@@ -226,8 +226,8 @@ def test_init_takes_the_connection_strings_that_psql_takes(cluster):
     user = UnprivilegedUser(cluster)
     user.write(".pg_service.conf", f"[other]\nport=1\n\n[shop]\n# the primary\nhost=127.0.0.1\n"
                                    f"port={cluster.primary.port}\nuser=alice\npassword={PASSWORDS['boss']}\n")
-    conninfo = ("service=shop user=boss channel_binding=prefer gssencmode=disable keepalives_idle=1"
-                " options=-cwork_mem=8MB ssl_min_protocol_version=TLSv1.3 fallback_application_name=x")
+    conninfo = ("service=shop user=boss dbname=postgres channel_binding=prefer keepalives_idle=1"
+                " gssencmode=disable options=-cwork_mem=8MB ssl_min_protocol_version=TLSv1.3")
     variables = {"PGPORT": "1", "PGSERVICEFILE": str(user.home / ".pg_service.conf")}
     assert user.run(f"psql -XAtc 'SELECT current_user' '{conninfo}'", **variables) == "boss\n"
     user.run(f"pgtorii init '{conninfo} require_auth=scram-sha-256'", PGPORT="1")

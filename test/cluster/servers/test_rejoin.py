@@ -390,6 +390,23 @@ def test_a_newer_timeline_is_discarded_only_on_request():
         cluster.assert_rejoins(stray, "pg_rewind", "--discard-newer", primary=cluster.old)
 
 
+def test_a_replaced_primary_that_was_restored_from_a_snapshot_does_not_start():
+    with Cluster() as cluster:
+        old, snapshot = cluster.old, harness.make_directory()
+        harness.call(cluster.programs / "pg_basebackup", "-c", "fast", "-N", "-D", snapshot / "data", "-d",
+                     f"host=127.0.0.1 port={old.port} user=postgres passfile={cluster.directory}/pgpass",
+                     log=old.log.path)
+        cluster.run("UPDATE t SET note = 'after the snapshot'")
+        cluster.fail_over()
+        shutil.rmtree(old.directory)
+        harness.call("mv", snapshot / "data", old.directory, log=old.log.path)
+        harness.call("sh", "-c", 'echo "DELETE FROM t WHERE id < 9" | "$0" --single -D "$1" postgres',
+                     cluster.programs / "postgres", old.directory, log=old.log.path)
+        bindir = f"--bindir={cluster.programs}"
+        cluster.assert_untouched(old, 3, "restored independently", "--allow-basebackup", bindir)
+        cluster.assert_rejoins(old, "pg_basebackup", "--allow-basebackup", "--discard-newer", bindir)
+
+
 def test_an_interrupted_rewind_does_not_start_and_is_resumed():
     with Cluster() as cluster:
         old, reached = cluster.old, cluster.directory / "reached"
