@@ -230,10 +230,17 @@ void cluster_set::resume_managed()
 
 void cluster_set::publish_paused()
 {
-    std::set<std::string> managed;
+    std::erase_if(paused_targets_,
+                  [this](const auto& each) { return !paused_.contains(each.name); });
     for (const auto& name : paused_) {
-        if (pauses_managed_ && (name.empty() || !config::definition_of(*process_.settings, name)))
-            managed.insert(pool_name_of(name));
+        const auto definition =
+            name.empty() ? nullptr : config::definition_of(*process_.settings, name);
+        paused_targets_.emplace(name, definition != nullptr,
+                                definition ? definition->name : pool_name_of(name));
+    }
+    std::set<std::string> managed;
+    for (const auto& each : paused_targets_) {
+        if (pauses_managed_ && !each.is_defined) managed.insert(each.target);
     }
     managed_.set_paused(shared_names(std::move(managed)));
     for (const auto& [name, each] : defined_) each->set_paused(paused_for(name));
@@ -247,11 +254,8 @@ paused_databases cluster_set::paused_for(const std::string& definition) const
     const auto defined = config::definition_of(*process_.settings, definition);
     auto names = paused_;
     std::erase_if(names, [&](const std::string& name) {
-        if (name.empty() || name == definition || (defined && name == defined->auth_dbname))
-            return false;
-        if (definition != config::database_definition::fallback_name) return true;
-        const auto own = config::definition_of(*process_.settings, name);
-        return !own || !own->is_fallback();
+        return !name.empty() && !(defined && name == defined->auth_dbname) &&
+               !paused_targets_.contains({name, true, definition});
     });
     return shared_names(std::move(names));
 }
@@ -283,6 +287,7 @@ void cluster_set::reconnect(const std::string& name)
             each->leave_database(pool_name_of(name));
         else
             each->renew_connections(name);
+        each->users().reconnect();
     }
 }
 

@@ -54,6 +54,15 @@ public:
     std::vector<ha::resolved_host> defined_hosts() const override;
 
 private:
+    /// What a paused name leads to, or has led to during its pause. A reload that points the name
+    /// elsewhere must not release the sessions that still belong to the old target.
+    struct paused_target {
+        std::string name;
+        bool is_defined = false;
+        std::string target;  // a definition, or a database of the managed cluster
+        auto operator<=>(const paused_target&) const = default;
+    };
+
     /// Returns the name of the pools that serve a client's database name.
     std::string pool_name_of(const std::string& name) const;
     /// Returns the pools that serve that name, or all for an empty one.
@@ -69,6 +78,7 @@ private:
     login_rules_ptr login_;  // until reconfigure()
     std::map<std::string, std::unique_ptr<defined_cluster>> defined_;
     std::set<std::string> paused_;  // as the administrator has named them
+    std::set<paused_target> paused_targets_;
     std::set<std::string> disabled_;
     bool pauses_managed_ = true;
     bool is_stopped_ = false;

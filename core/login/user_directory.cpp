@@ -113,6 +113,12 @@ void user_directory::leave(std::string_view database)
     if (channel_ && login().database == database) close_channel();
 }
 
+void user_directory::reconnect()
+{
+    is_channel_outdated_ = is_looking_up_;
+    if (!is_looking_up_) close_channel();
+}
+
 void user_directory::forget()
 {
     known_.clear();

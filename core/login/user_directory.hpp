@@ -76,6 +76,8 @@ public:
     /// While this is false, the connection is closed after each lookup.
     void set_lingering(bool may_linger);
 
+    /// Closes the connection, after the running lookup if there is one.
+    void reconnect();
     /// Closes the connection if it is in this database.
     void leave(std::string_view database);
 
@@ -137,11 +139,11 @@ private:
     std::vector<asker> served_;  // by the running lookup
     std::string database_;       // see subject; of the connection and of the running lookup
     bool may_linger_ = true;
-    bool is_login_rejected_ = false;  // in the running lookup
+    bool is_login_rejected_ = false;   // in the running lookup
     bool has_warned_of_name_ = false;  // since the last reload
     bool is_stalled_ = false;
     bool is_looking_up_ = false;
-    bool is_channel_outdated_ = false;  // by a reload during the running lookup
+    bool is_channel_outdated_ = false;  // since the running lookup began
     clock::time_point reconnect_at_{};
     channel_ptr channel_;  // who talks on it keeps it: a reload may replace it
     runtime::timer wake_;

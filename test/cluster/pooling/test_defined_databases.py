@@ -67,6 +67,11 @@ def is_silent(client: wire.Wire, seconds: float) -> bool:
     return not select.select([client.socket], [], [], seconds)[0]
 
 
+def wait_for_waiting_clients(console: Console, count: int) -> None:
+    harness.wait_until(lambda: sum(int(row["cl_waiting"]) for row in console.ask("SHOW POOLS")) == count,
+                       f"{count} clients wait")
+
+
 def wait_for_no_backend(server, condition: str) -> None:
     harness.wait_until(lambda: server.count_backends(condition) == 0, f"no backend has {condition}")
 
@@ -324,6 +329,15 @@ def test_a_pause_of_auth_dbname_closes_the_connection_of_the_lookups(cluster):
         assert client.one("SELECT 1") == 1
 
 
+def test_reconnect_closes_the_connection_of_the_lookups(cluster):
+    with start(cluster, on(cluster.primary, "shop", LOOKUP)) as gate:
+        assert gate.one("SELECT 1", dbname="shop", user="ann", password="first") == 1
+        lookups = "datname = 'shop' AND usename = 'postgres' AND query LIKE '%pg_authid%'"
+        assert cluster.primary.count_backends(lookups) == 1
+        Console(gate).ask("RECONNECT shop")
+        harness.wait_until(lambda: cluster.primary.count_backends(lookups) == 0, "the connection is closed", 20)
+
+
 def test_a_missing_database_does_not_keep_an_old_password_valid(cluster):
     primary = cluster.primary
     with start(cluster, on(primary, "*", f"{LOOKUP} user=bob", dbname="")) as gate, wire.Wire(gate.port) as stranger:
@@ -453,8 +467,7 @@ def test_a_shutdown_resumes_only_the_managed_cluster(cluster):
                     console.ask(pause)
                 managed.send(wire.query("SELECT 1"))
                 defined.send(wire.query("INSERT INTO t VALUES (1)"))
-                harness.wait_until(lambda: sum(int(row["cl_waiting"]) for row in console.ask("SHOW POOLS")) == 2,
-                                   "both clients wait")
+                wait_for_waiting_clients(console, 2)
                 console.connection.close()
                 gate.process.terminate()
                 assert defined.answer(until="E").error["C"] == "57P01"
@@ -649,6 +662,30 @@ def test_a_request_is_not_sent_to_the_server_of_an_outdated_definition(cluster):
             console.ask("RESUME")
             assert "definition of the database has changed" in client.answer().error["D"]
     assert primary.one("SELECT count(*) FROM t WHERE i = 92", dbname="shop") == 0
+
+
+def test_a_reload_that_points_a_name_elsewhere_does_not_end_its_pause(cluster):
+    primary, fallback = cluster.primary, on(cluster.primary, "*", dbname="")
+    with other_cluster() as other:
+        for before, after in (((fallback,), (fallback, on(other, "shop"))), ((fallback,), (on(other, "shop"),)),
+                              ((fallback,), (on(other, "another"),)), ((), (on(other, "shop"),))):
+            with start(cluster, *before, is_managed=not before) as gate, gate.wire(database="shop") as client:
+                client.query("INSERT INTO t VALUES (0)")  # so that the next one needs no catalog lookup
+                console = Console(gate)
+                console.ask("PAUSE shop")
+                client.send(wire.query("INSERT INTO t VALUES (93)"))
+                wait_for_waiting_clients(console, 1)
+                gate.reload(**numbered(*after))
+                assert "definition of the database has changed" in client.answer().error["D"]
+    with start(cluster, is_managed=True, database_alias_list="web:shop") as gate, gate.wire(database="web") as client:
+        console = Console(gate)
+        console.ask("PAUSE web")
+        client.send(wire.query("SELECT 1"))
+        gate.reload(database_alias_list="web:postgres")
+        assert is_silent(client, 0.5)
+        console.ask("RESUME web")
+        assert client.answer().one == "1"
+    assert primary.one("SELECT count(*) FROM t WHERE i = 93", dbname="shop") == 0
 
 
 def test_a_pause_may_outlast_failover_hold_timeout():
