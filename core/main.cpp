@@ -172,8 +172,9 @@ int serve(const core::command_line& call)
     }
     auto process =
         std::make_unique<core::process>(std::move(first), std::move(files), watchdogs, serving);
-    pgtorii::admin::pcp_server pcp{*process, call.pcp_file.string()};
-    pgtorii::admin::web_server web{*process, call};
+    pgtorii::admin::problems::supervisor_reports supervisors;
+    pgtorii::admin::pcp_server pcp{*process, call.pcp_file.string(), supervisors};
+    pgtorii::admin::web_server web{*process, call, supervisors};
     pgtorii::admin::console console{*process};
     process->serve_console_by(std::bind_front(&pgtorii::admin::console::answer, &console));
     process->run([&] {

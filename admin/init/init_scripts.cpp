@@ -76,12 +76,12 @@ TimeoutStartSec=infinity
 END
 cat >/etc/systemd/system/pgtorii-rejoin.service <<END
 [Unit]
-Description=Restart of a replaced PostgreSQL primary as a standby
+Description=Supervisor of the local PostgreSQL server
 
 [Service]
-ExecStart=/bin/sh -c '{etc}/rejoin --wait-until-replaced && systemctl restart $unit'
+ExecStart={etc}/rejoin --supervise=$unit
 Restart=always
-RestartSec=10
+RestartSec=5
 
 [Install]
 WantedBy=multi-user.target

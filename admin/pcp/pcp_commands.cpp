@@ -164,6 +164,18 @@ awaitable<outcome> reload_config(core::operations& proxy, bool is_cluster_wide, 
     co_return std::nullopt;
 }
 
+/// Tells the supervisor of a server whether that is detached, and whether it is a stalled standby.
+void add_node_standing(std::string& out, const core::cluster_operations& cluster, int node)
+{
+    const auto details = cluster.details();
+    const auto* const server = details.seen.find(node);
+    const bool is_detached = server && server->is_detached;
+    const bool is_stalled = server && server->is_standby() && !server->facts.is_receiving &&
+                            !server->facts.is_receiver_unknown;
+    protocol::add_pcp_packet(out, 'i',
+                             {"CommandComplete", is_detached ? "1" : "0", is_stalled ? "1" : "0"});
+}
+
 awaitable<outcome> list_processes(core::operations& proxy, const pcp_request& command,
                                   std::string& out)
 {
@@ -188,7 +200,7 @@ awaitable<outcome> execute_pcp_command(core::operations& proxy, const pcp_reques
                                        std::string& out)
 {
     auto* const cluster = proxy.cluster();
-    if (!cluster && std::string_view{"CDdKOSUu"}.find(command.letter) != std::string_view::npos)
+    if (!cluster && std::string_view{"CDdKOSUui"}.find(command.letter) != std::string_view::npos)
         co_return core::witness_refusal();
     switch (command.letter) {
     case 'N':
@@ -211,6 +223,7 @@ awaitable<outcome> execute_pcp_command(core::operations& proxy, const pcp_reques
     case 'Z': co_return co_await reload_config(proxy, command.option == 'c', out);
     case 'K': co_return acknowledge(out, 'k', cluster->serve_alone());
     case 'S': co_return acknowledge(out, 's', co_await cluster->adopt_slot(command.number));
+    case 'i': add_node_standing(out, *cluster, command.number); co_return std::nullopt;
     case 'U':
     case 'u':
         co_return acknowledge(out, 'u',

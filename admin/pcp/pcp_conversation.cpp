@@ -35,7 +35,7 @@ constexpr command_form command_forms[] = {
     {'P', argument::number},    {'S', argument::number},    {'T', argument::letter},
     {'t', argument::letter},    {'U', argument::none},      {'u', argument::none},
     {'V', argument::letter},    {'W', argument::number},    {'Y', argument::none},
-    {'Z', argument::letter},
+    {'Z', argument::letter},    {'h', argument::setting},   {'i', argument::number},
 };
 
 /// Accepts only a valid number. Pgpool-II reads any other text as 0, and would detach node 0.

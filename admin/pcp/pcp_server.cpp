@@ -1,8 +1,10 @@
 #include "admin/pcp/pcp_server.hpp"
 
+#include "admin/pcp/pcp_answers.hpp"
 #include "admin/pcp/pcp_commands.hpp"
 #include "admin/pcp/pcp_rejoin_user.hpp"
 #include "core/runtime/log/log.hpp"
+#include "ha/view/number_text.hpp"
 
 #include <boost/asio/deferred.hpp>
 #include <boost/asio/post.hpp>
@@ -48,8 +50,10 @@ struct pcp_server::client_state {
     std::string out{};
 };
 
-pcp_server::pcp_server(core::operations& proxy, std::string users_file)
+pcp_server::pcp_server(core::operations& proxy, std::string users_file,
+                       problems::supervisor_reports& supervisors)
     : proxy_(proxy),
+      supervisors_(supervisors),
       users_file_(std::move(users_file)),
       listener_({.name = "PCP",
                  .origin = {.application = "pcp_main", .process_kind = "PCP CHILD"},
@@ -134,6 +138,12 @@ awaitable<> pcp_server::log_rejection(client_state& client, bool is_wrong_passwo
 awaitable<bool> pcp_server::execute(client_state& client)
 {
     const auto command = client.conversation.request();
+    if (command.letter == 'h') {  // the activity of a server's supervisor
+        supervisors_.note(ha::number_from<int>(command.text, 10).value_or(-1), command.value,
+                          clock::now());
+        add_pcp_success(client.out, 'h');
+        co_return true;
+    }
     if (const auto action = describe_action(command); !action.empty()) {
         log_client(client, message_level::log,
                    {.message = fmt::format("PCP user \"{}\" asks to {}", client.conversation.user(),

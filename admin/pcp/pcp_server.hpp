@@ -1,6 +1,7 @@
 #pragma once
 
 #include "admin/pcp/pcp_conversation.hpp"
+#include "admin/problems/supervisor_reports.hpp"
 #include "admin/server/admin_listener.hpp"
 #include "core/process/operations.hpp"
 #include "core/runtime/log/log.hpp"
@@ -14,8 +15,10 @@ namespace pgtorii::admin {
 /// only.
 class pcp_server {
 public:
-    /// `users_file` is pcp.conf, which is read at every login. `proxy` must outlive this object.
-    pcp_server(core::operations& proxy, std::string users_file);
+    /// `users_file` is pcp.conf, which is read at every login. The references must outlive this
+    /// object.
+    pcp_server(core::operations& proxy, std::string users_file,
+               problems::supervisor_reports& supervisors);
 
     /// Opens the sockets, and serves clients until pgtorii stops.
     void start();
@@ -31,6 +34,7 @@ private:
                            runtime::log::entry what);
 
     core::operations& proxy_;
+    problems::supervisor_reports& supervisors_;
     std::string users_file_;
     admin_listener listener_;
 };

@@ -99,8 +99,10 @@ void log_changes(const problem_list::changes& changed)
 
 }  // namespace
 
-problem_monitor::problem_monitor(core::operations& process, const core::command_line& call)
+problem_monitor::problem_monitor(core::operations& process, const core::command_line& call,
+                                 const supervisor_reports& supervisors)
     : process_(process),
+      supervisors_(supervisors),
       pcp_file_(call.pcp_file),
       surveys_(process, configuration_)
 {
@@ -145,6 +147,7 @@ const std::vector<problem>& problem_monitor::refresh()
         const site_facts site{configuration_, details.seen, details.record, surveys_.surveys(),
                               when.wall};
         append(found, apply_rules(site, listing::problem));
+        append(found, supervisors_.problems_beside(found, clock::now()));
         append(notices, apply_rules(site, listing::notice));
         append(found, find_failed_discovery(configuration_, details.discovery_failure));
         append(found, find_hba_rejecting_all(*settings_, *details.login));

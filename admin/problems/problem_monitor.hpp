@@ -2,6 +2,7 @@
 
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/problem_list.hpp"
+#include "admin/problems/supervisor_reports.hpp"
 #include "admin/problems/survey_monitor.hpp"
 #include "core/process/operations.hpp"
 
@@ -15,8 +16,9 @@ namespace pgtorii::admin::problems {
 /// only.
 class problem_monitor {
 public:
-    /// `process` must outlive this object.
-    problem_monitor(core::operations& process, const core::command_line& call);
+    /// `process` and `supervisors` must outlive this object.
+    problem_monitor(core::operations& process, const core::command_line& call,
+                    const supervisor_reports& supervisors);
 
     /// Runs until the admin tasks of the process are stopped.
     void start();
@@ -47,6 +49,7 @@ private:
     void report_impairment();
 
     core::operations& process_;
+    const supervisor_reports& supervisors_;
     core::operations::settings_ptr settings_;  // the source of configuration_
     configuration configuration_;
     lookup_test lookup_;  // the result of the last auth_query test

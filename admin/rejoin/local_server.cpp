@@ -7,6 +7,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
@@ -123,6 +125,17 @@ bool has_processes(const fs::path& directory)
            memory.shm_perm.__key == static_cast<key_t>(key);
 }
 
+std::optional<std::string> port_of_ready_server(const fs::path& directory)
+{
+    constexpr std::size_t port_line = 3;
+    constexpr std::size_t status_line = 7;
+    if (!has_processes(directory)) return std::nullopt;
+    std::istringstream file{read_bytes(directory / "postmaster.pid")};
+    std::array<std::string, status_line + 1> lines;
+    for (auto& each : lines) std::getline(file, each);
+    return lines[status_line].starts_with("ready") ? std::optional{lines[port_line]} : std::nullopt;
+}
+
 void become_owner_of(const fs::path& directory)
 {
     const auto id = status_of(directory).st_uid;
@@ -140,7 +153,7 @@ void become_owner_of(const fs::path& directory)
         throw failure{fmt::format("could not become user \"{}\": {}", name, std::strerror(errno))};
 }
 
-local_server::local_server(const options& opts)
+local_server::local_server(const options& opts, access wanted)
     : directory_(find_data_directory(opts)),
       save_directory_(opts.save_directory)
 {
@@ -149,13 +162,13 @@ local_server::local_server(const options& opts)
     if (status.st_uid != ::geteuid())
         throw failure{"the command must be run by the owner of the data directory, or by root"};
     ::umask(~status.st_mode & 077);
-    lock();
+    if (wanted == access::exclusive) lock();
     reload(opts);
 }
 
 void local_server::reload(const options& opts)
 {
-    require_stopped();
+    if (lock_.is_open()) require_stopped();
     const auto earlier_run = interrupted_run();
     if (!earlier_run && fs::exists(directory_ / "recovery.signal") && !is_standby())
         throw failure{"the server is set up for point-in-time recovery: recovery.signal exists"};
@@ -193,6 +206,14 @@ control_data local_server::read_control(const fs::path& root) const
     return control;
 }
 
+bool local_server::was_shut_down() const
+{
+    const auto shown = run_checked({{program("pg_controldata"), "-D", directory_}});
+    return std::ranges::any_of(config::split_list(shown.output, '\n'), [](std::string_view line) {
+        return line.starts_with("Database cluster state:") && line.contains(" shut down");
+    });
+}
+
 void local_server::require_stopped() const
 {
     if (poll_until([this] { return !has_processes(directory_); })) return;
@@ -210,9 +231,10 @@ void local_server::lock()
         return cause == 0;
     };
     if (poll_until(try_lock)) return;
-    throw failure{fmt::format("could not lock \"{}\": {}", directory_.c_str(),
-                              cause == EWOULDBLOCK ? "another pgtorii rejoin is running"
-                                                   : std::strerror(cause))};
+    const auto message = fmt::format("could not lock \"{}\": ", directory_.c_str());
+    if (cause != EWOULDBLOCK) throw failure{message + std::strerror(cause)};
+    throw directory_locked{message + "another pgtorii rejoin is running",
+                           !is_standby() && !interrupted_run()};
 }
 
 void local_server::find_programs(const options& opts, const start_options& last_start)

@@ -4,6 +4,7 @@
 #include "admin/rejoin/rejoin_options.hpp"
 #include "core/runtime/loop/descriptor.hpp"
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -19,12 +20,18 @@ fs::path find_data_directory(const options& opts);
 /// Whether any process of the server in this data directory exists.
 bool has_processes(const fs::path& directory);
 
+/// Returns the port of a server that runs, and is neither starting nor shutting down.
+std::optional<std::string> port_of_ready_server(const fs::path& directory);
+
 /// The stopped server on this host, locked against other runs of `pgtorii rejoin`. This class
 /// changes no file.
 class local_server {
 public:
+    /// With `read`, the server is not locked, and may be running.
+    enum class access : std::uint8_t { exclusive, read };
+
     /// Throws `failure` if the server is running, or if another run has locked it.
-    explicit local_server(const options& opts);
+    explicit local_server(const options& opts, access wanted = access::exclusive);
     /// Reads the settings again, after a change of the directory.
     void reload(const options& opts);
 
@@ -45,6 +52,8 @@ public:
 
     /// Reads pg_control. `root` is the data directory, or the directory of the saved files.
     control_data read_control(const fs::path& root) const;
+    /// Returns true if pg_control shows a clean shutdown, of a primary or a standby.
+    bool was_shut_down() const;
     /// Throws `failure` if any process of the server exists.
     void require_stopped() const;
 

@@ -93,6 +93,11 @@ bool is_this_host(const std::string& host)
     return false;
 }
 
+std::string pcp_user_of(const options& opts)
+{
+    return opts.pcp_user.empty() ? own_account().name : opts.pcp_user;
+}
+
 }  // namespace
 
 const backend* proxy_report::primary() const
@@ -112,6 +117,18 @@ const backend* proxy_report::local_backend(const std::string& port) const
     return found;
 }
 
+node_standing proxy_report::standing_of(const backend& node) const
+{
+    try {
+        const auto rows =
+            send_request({.type = 'i', .body = node.id + '\0', .answer = 'i'}, proxy, user);
+        if (rows.empty()) throw pcp_client::refused{"the response is empty"};
+        return {.is_detached = rows[0][0] == "1", .is_stalled = rows[0][1] == "1"};
+    } catch (const pcp_client::refused& error) {
+        throw no_primary{fmt::format("could not ask pgtorii about this server: {}", error.what())};
+    }
+}
+
 bool proxy_report::register_slot(const backend& standby) const
 {
     try {
@@ -124,7 +141,7 @@ bool proxy_report::register_slot(const backend& standby) const
 
 proxy_report query_proxies(const options& opts)
 {
-    const auto user = opts.pcp_user.empty() ? own_account().name : opts.pcp_user;
+    const auto user = pcp_user_of(opts);
     std::optional<proxy_report> report;
     std::string causes;
     for (const auto& proxy : opts.proxies) {
@@ -137,6 +154,19 @@ proxy_report query_proxies(const options& opts)
     }
     if (!report) throw no_primary{"could not ask pgtorii for the primary:" + causes};
     return *report;
+}
+
+void announce_to_proxies(const options& opts, const std::string& node_id,
+                         const std::string& activity)
+{
+    for (const auto& proxy : opts.proxies) {
+        try {
+            send_request({.type = 'h', .body = node_id + '\0' + activity + '\0', .answer = 'h'},
+                         proxy, pcp_user_of(opts));
+        } catch (const pcp_client::refused&) {
+            continue;
+        }
+    }
 }
 
 }  // namespace pgtorii::admin::rejoin

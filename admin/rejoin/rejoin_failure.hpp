@@ -22,4 +22,18 @@ struct no_primary : failure {
     using failure::failure;
 };
 
+/// The plan is to refuse, and no repetition will change that.
+struct refusal : failure {
+    using failure::failure;
+};
+
+struct directory_locked : failure {
+    directory_locked(const std::string& message, bool could_start)
+        : failure(message),
+          could_start_as_primary(could_start)
+    {
+    }
+    bool could_start_as_primary;
+};
+
 }  // namespace pgtorii::admin::rejoin

@@ -23,6 +23,7 @@ Options:
       --discard-newer          proceed even if this server may have newer data than the primary
       --bindir=DIR             directory of PostgreSQL's programs (default: found automatically)
       --save-dir=DIR           where WAL and other files are saved (default: DATADIR.rejoin)
+      --supervise=UNIT         keep running, and bring the server of this systemd unit back whenever it fails
       --wait-until-replaced    change nothing; exit when the running server is a primary that has been replaced
       --help                   show this help
 
@@ -56,6 +57,7 @@ enum long_option : int {
     replication_user,
     application_name,
     wait_for_replacement,
+    supervised_unit,
 };
 
 const option long_options[] = {
@@ -74,6 +76,7 @@ const option long_options[] = {
     {"replication-user", required_argument, nullptr, replication_user},
     {"application-name", required_argument, nullptr, application_name},
     {"wait-until-replaced", no_argument, nullptr, wait_for_replacement},
+    {"supervise", required_argument, nullptr, supervised_unit},
     {"slot", required_argument, nullptr, 'S'},
     {nullptr, 0, nullptr, 0},
 };
@@ -89,6 +92,13 @@ std::filesystem::path directory_from(const std::string& text)
 {
     if (text.empty()) throw failure{"directory name must not be empty"};
     return std::filesystem::absolute(text);
+}
+
+std::string unit_from(const std::string& text)
+{
+    if (text.empty() || text.find_first_of("/*?[") != text.npos)
+        throw failure{"--supervise must name one systemd unit"};
+    return text;
 }
 
 ha::conninfo_options source_from(std::string_view text)
@@ -129,6 +139,7 @@ options parse_options(std::span<const std::string> arguments)
         case replication_user: opts.replication_user = value; break;
         case application_name: opts.application_name = value; break;
         case wait_for_replacement: opts.waits_until_replaced = true; break;
+        case supervised_unit: opts.supervised_unit = unit_from(value); break;
         default: opts.wants_help = true; break;
         }
     };
@@ -141,6 +152,10 @@ options parse_options(std::span<const std::string> arguments)
     if (opts.wants_help) return opts;
     if (!rest.empty()) throw failure{"too many command-line arguments: see --help"};
     if (opts.directory.empty()) throw failure{"no data directory specified: use -D"};
+    if (!opts.supervised_unit.empty() &&
+        (opts.is_dry_run || opts.waits_until_replaced || opts.permitted.discards_newer))
+        throw failure{
+            "--supervise cannot be used with --dry-run, --discard-newer or --wait-until-replaced"};
     if (opts.slot.size() > 63 ||
         opts.slot.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
         throw failure{

@@ -26,6 +26,7 @@ struct options {
     std::string replication_user;
     std::string application_name;
     std::string slot;               ///< --slot, the name of a replication slot.
+    std::string supervised_unit;    ///< --supervise
     std::chrono::seconds wait{10};  ///< --timeout
     permissions permitted;
     bool is_dry_run = false;

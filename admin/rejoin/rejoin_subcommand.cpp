@@ -1,26 +1,15 @@
 #include "admin/rejoin/rejoin_subcommand.hpp"
 
-#include "admin/pcp_client/pcp_client_record.hpp"
-#include "admin/rejoin/archive_backlog.hpp"
-#include "admin/rejoin/inventory.hpp"
-#include "admin/rejoin/link_isolation.hpp"
-#include "admin/rejoin/rejoin_actions.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/rejoiner.hpp"
 #include "admin/rejoin/replacement_watch.hpp"
-#include "admin/rejoin/standby_choice.hpp"
-#include "admin/rejoin/wal_directory.hpp"
-#include "config/text/secret.hpp"
-#include "config/text/text.hpp"
-#include "core/base/clock.hpp"
+#include "admin/rejoin/systemd_host.hpp"
 
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <array>
 #include <csignal>
 #include <ostream>
 #include <thread>
-#include <utility>
 
 namespace pgtorii::admin {
 namespace rejoin {
@@ -29,279 +18,39 @@ namespace {
 constexpr int exit_error = 1;
 constexpr int exit_no_primary = 2;
 constexpr int exit_do_not_start = 3;
-constexpr std::size_t uuid_length = 36;
-constexpr std::chrono::milliseconds retry_interval{250};
-constexpr std::array action_names{"nothing", "follow", "pg_rewind", "pg_basebackup", "finish"};
 
-void report_error(const std::exception& error, std::ostream& terminal)
+[[noreturn]] void supervise(const options& opts, std::ostream& terminal)
 {
-    std::string text = error.what();
-    const auto* const known = dynamic_cast<const failure*>(&error);
-    if (known && !known->hint.empty()) text += "\nHINT:  " + known->hint;
-    terminal << "pgtorii rejoin: "
-             << pcp_client::escape_for_terminal(config::without_passwords(text)) << '\n';
-}
-
-/// Compares the last common WAL page with the primary's, because two servers that are promoted
-/// independently can have identical history files.
-bool differs_before(timeline fork, const wal_directory& wal, const local_facts& local,
-                    const primary_server& source, const primary_facts& primary)
-{
-    const auto& control = local.control;
-    const bool may_end_after_fork = control.state == server_state::crashed && fork.end != no_end;
-    const auto end = may_end_after_fork ? fork.end : std::min(fork.end, control.position);
-    if (control.is_backup || end == 0 || end > primary.position) return false;
-    const auto page = (end - 1) - (end - 1) % control.page_bytes;
-    const auto id = segment_at(local.history, page, control.segment_bytes).timeline_id;
-    if (!may_end_after_fork && !wal.has_page(id, page)) return false;
-    const auto file = segment_at(primary.history, page, control.segment_bytes);
-    auto bytes = wal.read(id, page, end - page);
-    // After a rewind, the minimum recovery point can lie beyond the WAL that was copied.
-    if (control.state == server_state::in_recovery) bytes.resize(bytes.find_last_not_of('\0') + 1);
-    return source.wal_differs(segment_name(file, control.segment_bytes), page - file.start, bytes);
-}
-
-/// Throws `failure` if the server would not stay a standby.
-void check_trigger_file(const action_context& context)
-{
-    const auto& settings = context.server.settings();
-    const auto trigger = settings.find("promote_trigger_file");
-    std::error_code unreadable;
-    if (trigger != settings.end() &&
-        fs::exists(context.server.directory() / trigger->second, unreadable))
-        throw failure{fmt::format("promote_trigger_file \"{}\" exists", trigger->second),
-                      "Remove the file: it would promote the server."};
-}
-
-local_facts inspect(const local_server& server, const primary_server& source,
-                    const primary_facts& primary)
-{
-    local_facts local;
-    local.interrupted_run = server.interrupted_run();
-    const auto root =
-        local.interrupted_run ? fs::path{local.interrupted_run->saved} : server.directory();
-    const auto& control = local.control = server.read_control(root);
-    const wal_directory wal{root, control};
-    local.history = wal.history();
-    local.segments = wal.segments();
-    local.is_standby = server.is_standby();
-    local.has_archive = !server.setting("restore_command").empty();
-    local.boot_id = read_bytes("/proc/sys/kernel/random/boot_id", 0, uuid_length);
-    const auto fork = find_fork(local.history, primary.history);
-    if (!fork || local.interrupted_run) return local;
-    const auto last = control.position - 1;
-    // After a WAL switch, the position is the end of a segment whose last pages are empty.
-    const bool is_at_switch = control.position % control.segment_bytes == 0;
-    local.has_required_wal = wal.has_page(
-        control.timeline_id, is_at_switch ? last - last % control.segment_bytes : last);
-    local.has_wal_past_fork = local.history.back().id != fork->id || wal.continues_past(*fork);
-    local.differs_before_fork = differs_before(*fork, wal, local, source, primary);
-    return local;
-}
-
-class rejoiner {
-public:
-    rejoiner(options opts, std::ostream& out, std::ostream& terminal)
-        : opts_(std::move(opts)),
-          out_(out),
-          terminal_(terminal)
-    {
+    constexpr std::chrono::seconds period{2};
+    unit_control unit{opts.supervised_unit};
+    become_owner_of(opts.directory);
+    systemd_host host{opts, unit, terminal};
+    for (supervisor loop{host}; unit.is_connected();) {
+        if (!loop.run_once()) std::this_thread::sleep_for(period);
     }
+    throw failure{"the process that controls the unit has ended"};
+}
 
-    int run()
-    {
-        try {
-            become_owner_of(opts_.directory);
-            if (opts_.waits_until_replaced) {
-                const auto successor = wait_until_replaced(
-                    opts_, [this](const std::exception& error) { report_error(error, terminal_); });
-                out_ << fmt::format("This server has been replaced by {}.\n", successor);
-                return 0;
-            }
-            local_server server{opts_};
-            while (!attempt(server)) server.reload(opts_);
+int run_with(const options& opts, std::ostream& out, std::ostream& terminal)
+{
+    rejoiner once{opts, out, terminal};
+    try {
+        if (!opts.supervised_unit.empty()) supervise(opts, terminal);
+        become_owner_of(opts.directory);
+        if (!opts.waits_until_replaced) {
+            once.run();
             return 0;
-        } catch (const std::exception& error) {
-            report_error(error, terminal_);
-            if (forbids_start_) return exit_do_not_start;
-            return dynamic_cast<const no_primary*>(&error) ? exit_no_primary : exit_error;
         }
+        const auto successor = wait_until_replaced(
+            opts, [&](const std::exception& error) { report_error(error, terminal); });
+        out << fmt::format("This server has been replaced by {}.\n", successor);
+        return 0;
+    } catch (const std::exception& error) {
+        report_error(error, terminal);
+        if (once.forbids_start()) return exit_do_not_start;
+        return dynamic_cast<const no_primary*>(&error) ? exit_no_primary : exit_error;
     }
-
-private:
-    struct found_primary {
-        proxy_report report;
-        primary_server source;
-        primary_facts facts;
-    };
-
-    /// Asks pgtorii for the primary, retrying for up to --timeout. Returns nullopt if this server
-    /// is the primary. Throws no_primary.
-    std::optional<found_primary> find_primary(const local_server& server)
-    {
-        const auto deadline = clock::now() + opts_.wait;
-        for (bool is_first = true;; is_first = false) {
-            // A failover or switchover may itself be waiting for a standby to start.
-            const bool must_start_promptly = server.is_standby() && !server.interrupted_run();
-            bool may_change = true;
-            try {
-                auto report = query_proxies(opts_);
-                const auto* const primary = report.primary();
-                if (!primary) {
-                    may_change = !must_start_promptly && !report.is_paused &&
-                                 (report.is_failover_running || is_first);
-                    throw no_primary{"pgtorii has no primary",
-                                     "If this server was the primary and has not been replaced, "
-                                     "start it. See pcp_failover_history."};
-                }
-                const auto* const local_node = report.local_backend(server.setting("port"));
-                forbids_start_ =
-                    forbids_start_ || (local_node && local_node != primary && !server.is_standby());
-                if (primary == local_node && !server.interrupted_run()) {
-                    // pgtorii names this stopped server as the primary, but may be about to replace
-                    // it. Ask again before believing it.
-                    if (must_start_promptly || !(report.is_failover_running || is_first) ||
-                        clock::now() >= deadline)
-                        return std::nullopt;
-                    std::this_thread::sleep_for(retry_interval);
-                    continue;
-                }
-                may_change = !must_start_promptly;
-                primary_server source{server.program("psql"), opts_, primary->address};
-                auto facts = source.read_facts();
-                return found_primary{std::move(report), std::move(source), std::move(facts)};
-            } catch (const no_primary&) {
-                if (!may_change || clock::now() >= deadline) throw;
-            }
-            std::this_thread::sleep_for(retry_interval);
-        }
-    }
-
-    /// Chooses an action and performs it. Returns false if the data directory has changed, and
-    /// another action must be chosen.
-    bool attempt(const local_server& server)
-    {
-        auto found = find_primary(server);
-        if (!found) {
-            out_ << "Action: nothing, because this server is the current primary.\n";
-            return true;
-        }
-        auto& [report, source, primary] = *found;
-        const auto& address = report.primary()->address;
-        const auto* const local_node = report.local_backend(server.setting("port"));
-        standby_choice choice{opts_, server, source, report};
-        const auto& standby = choice.settings();
-        auto local = inspect(server, source, primary);
-        local.rewind_has_failed = failed_rewind_source_ == primary.identity();
-        local.sender = find_upstream(server.settings(), standby, report.backends);
-        if (local.sender == upstream::primary && !standby.slot.empty() &&
-            !source.has_slot(standby.slot))
-            local.sender = upstream::none;
-        // A failover in progress has disabled (sealed) primary_conninfo to keep this standby from
-        // the old primary, so leave the setting alone.
-        const auto seal = ha::seal_of(server.settings().at("primary_conninfo"));
-        if (report.is_failover_running && !seal.empty() && seal != rejoin_seal)
-            local.sender = upstream::other;
-        if (decide(local, primary, opts_.permitted).what == action::rewind)
-            primary.read_error = source.find_unreadable_file();
-
-        const auto chosen = decide(local, primary, opts_.permitted);
-        forbids_start_ = chosen.forbids_start;
-        if (!opts_.is_dry_run && needs_seal(local, chosen, server.settings(), report.backends))
-            seal_standby(server);
-        out_ << fmt::format("The primary is {}, on timeline {}.\n", address.text(),
-                            primary.history.back().id);
-        if (chosen.what == action::refuse)
-            throw failure{"the server cannot rejoin: " + chosen.reason, chosen.hint};
-        out_ << fmt::format("Action: {}, because {}.\n",
-                            action_names.at(static_cast<std::size_t>(chosen.what)), chosen.reason)
-             << std::flush;
-        const action_context context{opts_,   server, local,   source,
-                                     primary, chosen, standby, terminal_};
-        // After an interrupted run, this check comes last: the user can't correct the configuration
-        // until the run is finished.
-        if (!local.interrupted_run) check_standby_limits(server.settings(), primary.limits);
-        if (chosen.what == action::nothing) {
-            preserve_files(context);
-            return true;
-        }
-        choice.complete(terminal_);
-        for (const auto& [name, value] : standby.changes(server.settings())) {
-            if (name != "primary_conninfo")
-                out_ << fmt::format("New setting: {} = '{}'\n", name, value);
-        }
-        const bool creates_slot = !standby.slot.empty() && !source.has_slot(standby.slot);
-        if (!perform(context)) return false;
-        if (opts_.is_dry_run) return true;
-        // Register an existing replication slot with pgtorii too. It may be a copy made by pgtorii,
-        // which retains only a limited amount of WAL until it is registered.
-        const bool registers_slot = creates_slot || (!standby.slot.empty() && opts_.slot.empty());
-        const bool is_recorded = registers_slot && local_node && report.register_slot(*local_node);
-        if (creates_slot && !is_recorded)
-            terminal_ << fmt::format("WARNING:  pgtorii has not recorded replication slot \"{}\", "
-                                     "and will not drop it\n",
-                                     standby.slot);
-        if (local.interrupted_run) check_standby_limits(server.settings(), primary.limits);
-        out_ << "The server can now be started as a standby.\n";
-        return true;
-    }
-
-    /// Lists the files that the action affects, and archives pending WAL before the action deletes
-    /// it.
-    void preserve_files(const action_context& context)
-    {
-        archive_backlog backlog{context};
-        review_inventory(context, out_);
-        backlog.print(out_);
-        out_.flush();
-        if (!opts_.is_dry_run) backlog.clear();
-    }
-
-    bool perform(const action_context& context)
-    {
-        const auto what = context.chosen.what;
-        check_trigger_file(context);
-        if (context.chosen.copies_data()) check_tablespaces(context);
-        if (!opts_.is_dry_run && what != action::finish) context.source.hold_wal();
-        if (what != action::finish) preserve_files(context);
-        if (opts_.is_dry_run) {
-            out_ << "This was a dry run: nothing was changed.\n";
-            return true;
-        }
-        if (context.local.interrupted_run)
-            restore_links(context, context.local.interrupted_run->saved);
-        remove_partial_backup(context);
-        if (what == action::finish) {
-            directory_change{context}.abandon();
-            return false;
-        }
-        if (what == action::follow) follow_primary(context);
-        if (what == action::base_backup) take_base_backup(context);
-        if (what == action::rewind && !try_rewind(context)) return false;
-        forbids_start_ = false;
-        context.source.ensure_slot(context.standby.slot);
-        return true;
-    }
-
-    bool try_rewind(const action_context& context)
-    {
-        try {
-            rewind_directory(context);
-            return true;
-        } catch (const failure& error) {
-            if (!error.hint.empty()) throw;  // the user can correct this error
-            report_error(error, terminal_);
-            failed_rewind_source_ = context.primary.identity();
-            return false;
-        }
-    }
-
-    options opts_;
-    std::ostream& out_;
-    std::ostream& terminal_;
-    bool forbids_start_ = false;
-    std::string failed_rewind_source_;  ///< The primary from which pg_rewind has failed.
-};
+}
 
 }  // namespace
 }  // namespace rejoin
@@ -312,8 +61,8 @@ int run_rejoin(std::span<const std::string> arguments, std::ostream& out, std::o
     // be started afterwards in any case.
     static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
     try {
-        auto opts = rejoin::parse_options(arguments);
-        if (!opts.wants_help) return rejoin::rejoiner{std::move(opts), out, terminal}.run();
+        const auto opts = rejoin::parse_options(arguments);
+        if (!opts.wants_help) return rejoin::run_with(opts, out, terminal);
         out << rejoin::help;
         return 0;
     } catch (const std::exception& error) {

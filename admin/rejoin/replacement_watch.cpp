@@ -1,11 +1,9 @@
 #include "admin/rejoin/replacement_watch.hpp"
 
 #include "admin/rejoin/primary_server.hpp"
-#include "admin/rejoin/proxy_report.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 
 #include <algorithm>
-#include <sstream>
 #include <thread>
 
 namespace pgtorii::admin::rejoin {
@@ -14,15 +12,9 @@ namespace {
 /// Returns the port of a server that runs as a primary and is not shutting down, or else nullopt.
 std::optional<std::string> port_of_running_primary(const fs::path& directory)
 {
-    constexpr std::size_t port_line = 3;
-    constexpr std::size_t status_line = 7;
-    if (fs::exists(directory / "standby.signal") || fs::exists(directory / "recovery.signal") ||
-        !has_processes(directory))
+    if (fs::exists(directory / "standby.signal") || fs::exists(directory / "recovery.signal"))
         return std::nullopt;
-    std::istringstream file{read_bytes(directory / "postmaster.pid")};
-    std::array<std::string, status_line + 1> lines;
-    for (auto& each : lines) std::getline(file, each);
-    return lines[status_line].starts_with("ready") ? std::optional{lines[port_line]} : std::nullopt;
+    return port_of_ready_server(directory);
 }
 
 /// Also looks at the WAL file names, because after a promotion pg_control has the previous timeline
@@ -38,11 +30,13 @@ std::uint32_t latest_timeline(const fs::path& directory, const control_data& con
     return latest;
 }
 
-std::optional<std::string> find_successor(const options& opts, const fs::path& directory)
+}  // namespace
+
+std::optional<std::string> find_successor(const options& opts, const fs::path& directory,
+                                          const proxy_report& report)
 {
     const auto port = port_of_running_primary(directory);
     if (!port) return std::nullopt;
-    const auto report = query_proxies(opts);
     const auto* const primary = report.primary();
     const auto* const local_node = report.local_backend(*port);
     if (!primary || !local_node || local_node == primary || report.is_failover_running ||
@@ -66,8 +60,6 @@ std::optional<std::string> find_successor(const options& opts, const fs::path& d
     return primary->address.text();
 }
 
-}  // namespace
-
 std::string wait_until_replaced(const options& opts,
                                 const std::function<void(const std::exception&)>& report)
 {
@@ -75,7 +67,10 @@ std::string wait_until_replaced(const options& opts,
     const auto directory = find_data_directory(opts);
     for (int failure_count = 0;; std::this_thread::sleep_for(period)) {
         try {
-            if (const auto successor = find_successor(opts, directory)) return *successor;
+            if (port_of_running_primary(directory)) {
+                if (const auto successor = find_successor(opts, directory, query_proxies(opts)))
+                    return *successor;
+            }
             failure_count = 0;
         } catch (const std::exception& error) {
             if (++failure_count == 2) report(error);

@@ -21,8 +21,9 @@ namespace pgtorii::admin {
 struct web_service {
     core::operations& proxy;
     core::command_line command_line;  ///< Locates the configuration files.
-    std::uint64_t scrape_count = 0;   ///< The number of scrapes with format=pgpool2.
-    problems::problem_monitor problem_monitor{proxy, command_line};
+    const problems::supervisor_reports& supervisors;
+    std::uint64_t scrape_count = 0;  ///< The number of scrapes with format=pgpool2.
+    problems::problem_monitor problem_monitor{proxy, command_line, supervisors};
     sample_ring samples{};
 };
 

@@ -57,9 +57,10 @@ struct web_server::client_state {
     bool has_partial_request = false;  // a request has begun, and rest_request_timeout applies
 };
 
-web_server::web_server(core::operations& proxy, const core::command_line& command_line)
+web_server::web_server(core::operations& proxy, const core::command_line& command_line,
+                       const problems::supervisor_reports& supervisors)
     : proxy_(proxy),
-      service_{.proxy = proxy, .command_line = command_line},
+      service_{.proxy = proxy, .command_line = command_line, .supervisors = supervisors},
       users_file_(command_line.pcp_file.string()),
       listener_({.name = "REST",
                  .origin = {.application = "rest", .process_kind = "REST"},

@@ -14,7 +14,8 @@ namespace pgtorii::admin {
 class web_server {
 public:
     /// pcp.conf is read at every login. `proxy` must outlive this object.
-    web_server(core::operations& proxy, const core::command_line& command_line);
+    web_server(core::operations& proxy, const core::command_line& command_line,
+               const problems::supervisor_reports& supervisors);
 
     /// Opens the sockets, and serves clients until pgtorii stops. A witness (a watchdog node that
     /// only votes) opens only the Unix sockets for pgtorii's subcommands. Call it while the PID

@@ -1,5 +1,6 @@
 """pgtorii rejoin: a stopped server becomes a standby of the current primary, by the least action that works."""
 
+import fcntl
 import itertools
 import os
 import re
@@ -405,6 +406,15 @@ def test_a_replaced_primary_that_was_restored_from_a_snapshot_does_not_start():
         bindir = f"--bindir={cluster.programs}"
         cluster.assert_untouched(old, 3, "restored independently", "--allow-basebackup", bindir)
         cluster.assert_rejoins(old, "pg_basebackup", "--allow-basebackup", "--discard-newer", bindir)
+
+
+def test_a_former_primary_does_not_start_while_another_rejoin_has_locked_it():
+    with Cluster() as cluster:
+        cluster.fail_over()
+        lock = os.open(cluster.old.directory, os.O_RDONLY)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        cluster.assert_untouched(cluster.old, 3, "another pgtorii rejoin is running")
+        os.close(lock)
 
 
 def test_an_interrupted_rewind_does_not_start_and_is_resumed():

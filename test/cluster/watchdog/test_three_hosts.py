@@ -94,7 +94,8 @@ def test_a_former_primary_is_rewound_without_a_superuser(cluster):
         mark = former.log.mark()
         former.run("pgtorii switchover " + next(each.name for each in cluster.nodes if each is not former))
         former.log.wait_for("can now be started as a standby", mark)
-        assert re.findall(r"^Action: (\w+)", former.log.since(mark), re.MULTILINE) == ["pg_rewind"]
+        before_start = former.log.since(mark).partition("can now be started as a standby")[0]
+        assert re.findall(r"^Action: (\w+)", before_start, re.MULTILINE) == ["pg_rewind"]
         cluster.wait_until_healthy()
 
 

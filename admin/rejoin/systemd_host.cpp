@@ -1,0 +1,197 @@
+#include "admin/rejoin/systemd_host.hpp"
+
+#include "admin/pcp_client/pcp_client_record.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/rejoiner.hpp"
+#include "admin/rejoin/replacement_watch.hpp"
+#include "config/text/secret.hpp"
+
+#include <fmt/format.h>
+
+#include <functional>
+#include <ostream>
+#include <streambuf>
+#include <utility>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+/// Passes each complete line to a function.
+class line_splitter final : public std::streambuf {
+public:
+    explicit line_splitter(std::function<void(std::string_view)> take) : take_(std::move(take)) {}
+
+private:
+    int_type overflow(int_type next) override
+    {
+        if (next == '\n')
+            take_(std::exchange(line_, {}));
+        else if (next != traits_type::eof())
+            line_ += traits_type::to_char_type(next);
+        return traits_type::not_eof(next);
+    }
+
+    std::function<void(std::string_view)> take_;
+    std::string line_;
+};
+
+}  // namespace
+
+systemd_host::systemd_host(options opts, unit_control& unit, std::ostream& log)
+    : opts_(std::move(opts)),
+      unit_(unit),
+      log_(log)
+{
+    opts_.wait = {};  // the supervisor does the retrying
+}
+
+host_facts systemd_host::observe()
+{
+    host_facts facts{.condition = observe_server()};
+    if (facts.condition == server_condition::changing ||
+        facts.condition == server_condition::stopped)
+        return facts;
+    facts.is_standby = starts_as_standby();
+    observe_cluster(facts);
+    // A person may have stopped or started the server while pgtorii was slow to answer.
+    if (next_step(facts) != supervision_step::rest && observe_server() != facts.condition)
+        facts.condition = server_condition::changing;
+    return facts;
+}
+
+bool systemd_host::finds_directory()
+{
+    if (!directory_.empty()) return fs::exists(directory_ / "PG_VERSION");
+    try {
+        directory_ = find_data_directory(opts_);
+        return true;
+    } catch (const failure&) {
+        return false;
+    }
+}
+
+bool systemd_host::starts_as_standby() const
+{
+    return !directory_.empty() && fs::exists(directory_ / "standby.signal") &&
+           !parse_journal(read_bytes(directory_ / "PG_VERSION"));
+}
+
+server_condition systemd_host::observe_server()
+{
+    using enum server_condition;
+    const auto unit = unit_.state();
+    if (unit.is_changing) return changing;
+    const bool has_directory = finds_directory();
+    if (has_directory && has_processes(directory_)) {
+        const auto ready_port = port_of_ready_server(directory_);
+        if (ready_port) port_ = *ready_port;
+        return ready_port ? running : changing;
+    }
+    // The files do not matter then: a person may be restoring a backup.
+    if (!unit.has_failed && !unit.is_owed_a_start) return stopped;
+    if (!has_directory) return missing;
+    const local_server server{opts_, local_server::access::read};
+    port_ = server.setting("port");
+    if (unit.is_owed_a_start || server.interrupted_run() || !server.was_shut_down() ||
+        fs::exists(directory_ / "postmaster.pid"))
+        return failed;
+    // After pg_ctl stop, the unit's own stop command fails. Make that look like any clean stop.
+    unit_.reset_failure();
+    return stopped;
+}
+
+void systemd_host::observe_cluster(host_facts& facts)
+{
+    std::optional<proxy_report> report;
+    const backend* local_node = nullptr;
+    node_standing standing;
+    try {
+        report = query_proxies(opts_);
+        local_node = report->local_backend(port_);
+        if (local_node) standing = report->standing_of(*local_node);
+        silence_cause_.clear();
+    } catch (const no_primary& error) {
+        if (std::exchange(silence_cause_, error.what()).empty()) report_error(error, log_);
+        facts.is_left_alone = is_left_alone_;
+        return;
+    }
+    if (local_node) node_id_ = local_node->id;
+    // Without a data directory, the port is not known, and neither is the backend.
+    is_left_alone_ = report->is_paused || standing.is_detached || (!local_node && !port_.empty());
+    facts.is_left_alone = is_left_alone_;
+    facts.is_failover_running = report->is_failover_running;
+    if (const auto* const primary = report->primary())
+        facts.primary =
+            primary == local_node ? named_primary::this_server : named_primary::other_server;
+    if (facts.condition != server_condition::running) return;
+    facts.is_stalled = facts.is_standby && standing.is_stalled;
+    facts.is_replaced = find_successor(opts_, directory_, *report).has_value();
+}
+
+plan systemd_host::preview_rejoin()
+{
+    return rejoiner{opts_, log_, log_}.preview();
+}
+
+rejoin_outcome systemd_host::rejoin()
+{
+    line_splitter lines{std::bind_front(&systemd_host::on_output_line, this)};
+    std::ostream output{&lines};
+    rejoiner once{opts_, output, output};
+    try {
+        once.run();
+    } catch (const std::exception& error) {
+        report_error(error, log_);
+        return {.may_start = !once.forbids_start() && starts_as_standby(),
+                .is_refused = dynamic_cast<const refusal*>(&error) != nullptr,
+                .error = error.what()};
+    }
+    if (starts_as_standby()) return {.may_start = true};
+    return {.error = "pgtorii names this server as the primary"};
+}
+
+/// Shows the action, and the progress lines of pg_rewind and pg_basebackup.
+void systemd_host::on_output_line(std::string_view line)
+{
+    constexpr std::chrono::seconds progress_period{5};
+    constexpr std::string_view action_prefix = "Action: ";
+    log_ << line << '\n' << std::flush;
+    constexpr auto working = problems::supervisor_state::working;
+    if (line.starts_with(action_prefix) && !line.contains("nothing"))
+        send_activity({working, fmt::format("rejoining: {}", line.substr(action_prefix.size()))});
+    else if (line.contains("%)") && now() >= sent_at_ + progress_period)
+        send_activity({working, fmt::format("copying from the primary: {}", line)});
+}
+
+void systemd_host::stop()
+{
+    unit_.stop();
+    if (has_processes(directory_))
+        throw failure{"the server still runs after its systemd unit was stopped"};
+}
+
+void systemd_host::start()
+{
+    unit_.start();
+}
+
+void systemd_host::announce(const problems::supervisor_activity& activity)
+{
+    if (std::exchange(logged_, activity) != activity && !activity.text.empty())
+        log_ << "pgtorii supervisor: "
+             << pcp_client::escape_for_terminal(config::without_passwords(activity.text)) << '\n'
+             << std::flush;
+    const bool is_due = activity.state != problems::supervisor_state::idle &&
+                        now() >= sent_at_ + problems::supervisor_reports::life / 4;
+    if (activity != sent_ || is_due) send_activity(activity);
+}
+
+void systemd_host::send_activity(const problems::supervisor_activity& activity)
+{
+    if (node_id_.empty() || !silence_cause_.empty()) return;
+    announce_to_proxies(opts_, node_id_, problems::encode_activity(activity));
+    sent_ = activity;
+    sent_at_ = now();
+}
+
+}  // namespace pgtorii::admin::rejoin
