@@ -165,13 +165,15 @@ awaitable<outcome> reload_config(core::operations& proxy, bool is_cluster_wide, 
 }
 
 /// Tells the supervisor of a server whether that is detached, and whether it is a stalled standby.
+/// A restart would end a pause of replay, by which somebody may be preserving data.
 void add_node_standing(std::string& out, const core::cluster_operations& cluster, int node)
 {
     const auto details = cluster.details();
     const auto* const server = details.seen.find(node);
     const bool is_detached = server && server->is_detached;
     const bool is_stalled = server && server->is_standby() && !server->facts.is_receiving &&
-                            !server->facts.is_receiver_unknown;
+                            !server->facts.is_receiver_unknown &&
+                            server->facts.replay != ha::replay_activity::paused;
     protocol::add_pcp_packet(out, 'i',
                              {"CommandComplete", is_detached ? "1" : "0", is_stalled ? "1" : "0"});
 }

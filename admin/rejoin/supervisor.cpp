@@ -68,7 +68,8 @@ bool supervisor::take_step(supervision_step step)
         set_activity(supervisor_state::working,
                      "waiting for another primary; a primary is not started automatically");
     } else if (step == supervision_step::await_data) {
-        set_activity(supervisor_state::needs_person, "the data directory is missing or empty");
+        set_activity(supervisor_state::needs_person,
+                     "the data directory, its pg_wal or a tablespace is missing or empty");
     } else if (host_.now() < retry_at_) {
         host_.announce(activity_);
     } else if (step == supervision_step::start) {

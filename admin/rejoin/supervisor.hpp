@@ -17,7 +17,7 @@ enum class server_condition : std::uint8_t {
     changing,  ///< Its unit is starting or stopping it.
     stopped,   ///< A person has stopped it cleanly, or it was not started since the boot.
     failed,    ///< It has crashed, its start has failed, or the supervisor has stopped it.
-    missing,   ///< There is no data directory.
+    missing,   ///< The data directory, or a part of it, is not there.
 };
 
 enum class named_primary : std::uint8_t {

@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <functional>
 #include <ostream>
 #include <streambuf>
@@ -34,6 +35,17 @@ private:
     std::function<void(std::string_view)> take_;
     std::string line_;
 };
+
+/// Returns true if the WAL directory or a tablespace is empty, as the mount point of a missing file
+/// system is. An interrupted rejoin may have emptied them itself.
+bool lacks_mount(const fs::path& directory)
+{
+    auto locations = entries_of(directory / "pg_tblspc");
+    locations.push_back(directory / "pg_wal");
+    return !parse_journal(read_bytes(directory / "PG_VERSION")) &&
+           std::ranges::any_of(locations,
+                               [](const auto& each) { return entries_of(each).empty(); });
+}
 
 }  // namespace
 
@@ -89,7 +101,7 @@ server_condition systemd_host::observe_server()
     }
     // The files do not matter then: a person may be restoring a backup.
     if (!unit.has_failed && !unit.is_owed_a_start) return stopped;
-    if (!has_directory) return missing;
+    if (!has_directory || lacks_mount(directory_)) return missing;
     const local_server server{opts_, local_server::access::read};
     port_ = server.setting("port");
     if (unit.is_owed_a_start || server.interrupted_run() || !server.was_shut_down() ||

@@ -111,13 +111,14 @@ def test_the_supervisor_rests_after_a_clean_stop_a_detach_and_a_pause(cluster):
 
 
 def test_nothing_is_copied_onto_a_missing_mount(cluster):
-    machine, data = a_standby(cluster), data_of(cluster)
-    mark = machine.log.mark()
-    machine.run(f"mount -t tmpfs -o uid=$(id -u postgres),mode=700 none {data}")
-    kill_server(cluster, machine)
-    wait_for_activity(cluster, cluster.primary, "missing or empty")
-    assert machine.run(f"ls -A {data}; umount {data}") == ""
-    wait_for_streaming(cluster, machine, mark)
+    machine = a_standby(cluster)
+    for path in (data_of(cluster), f"{data_of(cluster)}/pg_wal"):
+        mark = machine.log.mark()
+        machine.run(f"mount -t tmpfs -o uid=$(id -u postgres),mode=700 none {path}")
+        kill_server(cluster, machine)
+        wait_for_activity(cluster, cluster.primary, "missing or empty")
+        assert machine.run(f"ls -A {path}; umount {path}") == ""
+        wait_for_streaming(cluster, machine, mark)
 
 
 def test_random_faults_need_no_person(cluster):
