@@ -195,8 +195,10 @@ TEST_CASE("A scripted session tells its client the truth, whatever fails at whic
     if (form >= framing::flushed && !has_batch(played)) return;
     if (played.has_predecessor && mode == "session") return;
     const auto what = static_cast<fault>(GENERATE(range(0, static_cast<int>(fault::count))));
-    // The framings share the steps for the faults that act later or take longer.
-    const int stride = (what > fault::slow_servers ? 3 : 1) * 50 / test::rounds(50);
+    // The framings share the steps. With PGTORII_EVERY_STEP, they share only those for the faults
+    // that act later or take longer.
+    const int stride = (what > fault::slow_servers ? 3 : 1) *
+                       std::max(std::getenv("PGTORII_EVERY_STEP") ? 1 : 3, 50 / test::rounds(50));
     const int first = static_cast<int>(played.name.size()) + std::to_underlying(form);
     for (int step = first % stride;; step += stride) {
         CAPTURE(played.name, mode, form, what, step);
