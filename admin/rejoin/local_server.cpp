@@ -125,7 +125,7 @@ bool has_processes(const fs::path& directory)
            memory.shm_perm.__key == static_cast<key_t>(key);
 }
 
-std::optional<std::string> port_of_ready_server(const fs::path& directory)
+std::optional<postmaster> find_postmaster(const fs::path& directory)
 {
     constexpr std::size_t port_line = 3;
     constexpr std::size_t status_line = 7;
@@ -133,7 +133,7 @@ std::optional<std::string> port_of_ready_server(const fs::path& directory)
     std::istringstream file{read_bytes(directory / "postmaster.pid")};
     std::array<std::string, status_line + 1> lines;
     for (auto& each : lines) std::getline(file, each);
-    return lines[status_line].starts_with("ready") ? std::optional{lines[port_line]} : std::nullopt;
+    return postmaster{lines[port_line], std::string{config::trimmed(lines[status_line])}};
 }
 
 void become_owner_of(const fs::path& directory)
@@ -204,6 +204,20 @@ control_data local_server::read_control(const fs::path& root) const
     auto control = parse_control_data(shown.output + '\n' + shown.errors);
     control.is_backup = control.is_backup || fs::exists(root / "backup_label");
     return control;
+}
+
+std::string local_server::find_recovery_order() const
+{
+    if (!is_standby() || interrupted_run()) return {};
+    const auto value_of = [this](const char* name) {
+        return run_checked(show_setting(bin_directory_, arguments_, name)).output;
+    };
+    if (setting("recovery_target_timeline") != "latest") return "recovery_target_timeline";
+    for (const auto* const name : recovery_targets) {
+        if (!value_of(name).empty()) return name;
+    }
+    const auto trigger = major_ < 16 ? value_of("promote_trigger_file") : "";
+    return !trigger.empty() && fs::exists(directory_ / trigger) ? "promote_trigger_file" : "";
 }
 
 bool local_server::was_shut_down() const

@@ -20,8 +20,13 @@ fs::path find_data_directory(const options& opts);
 /// Whether any process of the server in this data directory exists.
 bool has_processes(const fs::path& directory);
 
-/// Returns the port of a server that runs, and is neither starting nor shutting down.
-std::optional<std::string> port_of_ready_server(const fs::path& directory);
+struct postmaster {
+    std::string port;
+    std::string status;  ///< starting, ready, standby (without hot_standby) or stopping
+};
+
+/// Reads postmaster.pid. Returns nullopt if no process of the server exists.
+std::optional<postmaster> find_postmaster(const fs::path& directory);
 
 /// The stopped server on this host, locked against other runs of `pgtorii rejoin`. This class
 /// changes no file.
@@ -52,6 +57,9 @@ public:
 
     /// Reads pg_control. `root` is the data directory, or the directory of the saved files.
     control_data read_control(const fs::path& root) const;
+    /// Returns the setting by which a person has made a standby end its recovery, stop at a target
+    /// or stay on a timeline. Returns an empty string if there is none.
+    std::string find_recovery_order() const;
     /// Returns true if pg_control shows a clean shutdown, of a primary or a standby.
     bool was_shut_down() const;
     /// Throws `failure` if any process of the server exists.

@@ -112,17 +112,28 @@ void rejoiner::run()
         forbids_start_ = error.could_start_as_primary;
         throw;
     }
+    if (const auto obstacle = unattended_obstacle(*server); !obstacle.empty())
+        throw refusal{obstacle, "Start the server yourself, or remove that setting."};
     while (!attempt(*server)) server->reload(opts_);
 }
 
 plan rejoiner::preview()
 {
     const local_server server{opts_, local_server::access::read};
+    if (auto obstacle = unattended_obstacle(server); !obstacle.empty())
+        return {.what = action::refuse, .reason = std::move(obstacle)};
     auto found = find_primary(server);
     if (!found) return {.what = action::nothing};
     const standby_choice choice{opts_, server, found->source, found->report};
     const auto local = examine(server, *found, choice.settings());
     return decide(local, found->facts, opts_.permitted);
+}
+
+/// Such a standby could promote itself, or lose the data that a person is recovering.
+std::string rejoiner::unattended_obstacle(const local_server& server) const
+{
+    const auto setting = is_unattended() ? server.find_recovery_order() : "";
+    return setting.empty() ? "" : setting + " directs the recovery of this standby";
 }
 
 /// Asks pgtorii for the primary, retrying for up to --timeout. Returns nullopt if this server
@@ -179,9 +190,12 @@ local_facts rejoiner::examine(const local_server& server, found_primary& found,
         !source.has_slot(standby.slot))
         local.sender = upstream::none;
     // A failover in progress has disabled (sealed) primary_conninfo to keep this standby from
-    // the old primary, so leave the setting alone.
+    // the old primary, so leave the setting alone. A pgtorii in a network partition may not know of
+    // that failover.
+    const bool may_be_old_primary =
+        is_unattended() && primary.history.back().id <= local.history.back().id;
     const auto seal = ha::seal_of(server.settings().at("primary_conninfo"));
-    if (report.is_failover_running && !seal.empty() && seal != rejoin_seal)
+    if ((report.is_failover_running || may_be_old_primary) && !seal.empty() && seal != rejoin_seal)
         local.sender = upstream::other;
     if (decide(local, primary, opts_.permitted).what == action::rewind)
         primary.read_error = source.find_unreadable_file();

@@ -33,6 +33,8 @@ private:
         primary_facts facts;
     };
 
+    bool is_unattended() const { return !opts_.supervised_unit.empty(); }
+    std::string unattended_obstacle(const local_server& server) const;
     std::optional<found_primary> find_primary(const local_server& server);
     local_facts examine(const local_server& server, found_primary& found,
                         const standby_settings& standby) const;

@@ -14,7 +14,8 @@ std::optional<std::string> port_of_running_primary(const fs::path& directory)
 {
     if (fs::exists(directory / "standby.signal") || fs::exists(directory / "recovery.signal"))
         return std::nullopt;
-    return port_of_ready_server(directory);
+    const auto server = find_postmaster(directory);
+    return server && server->status == "ready" ? std::optional{server->port} : std::nullopt;
 }
 
 /// Also looks at the WAL file names, because after a promotion pg_control has the previous timeline

@@ -31,7 +31,6 @@ supervision_step next_step(const host_facts& facts)
 
 bool supervisor::run_once()
 {
-    const auto begun = host_.now();
     try {
         auto facts = host_.observe();
         note_progress(facts);
@@ -39,7 +38,7 @@ bool supervisor::run_once()
         return take_step(next_step(facts));
     } catch (const std::exception& error) {
         set_activity(supervisor_state::working, fmt::format("will try again: {}", error.what()));
-        postpone(begun);
+        postpone();
         return false;
     }
 }
@@ -70,13 +69,14 @@ bool supervisor::take_step(supervision_step step)
     } else if (step == supervision_step::await_data) {
         set_activity(supervisor_state::needs_person,
                      "the data directory, its pg_wal or a tablespace is missing or empty");
+    } else if (step == supervision_step::stop) {
+        return stop("it has been replaced as the primary");
     } else if (host_.now() < retry_at_) {
         host_.announce(activity_);
-    } else if (step == supervision_step::start) {
-        start();
+    } else if (step == supervision_step::examine) {
+        return examine();
     } else {
-        return step == supervision_step::stop ? stop("it has been replaced as the primary")
-                                              : examine();
+        start();
     }
     return false;
 }
@@ -107,24 +107,24 @@ void supervisor::start()
     if (activity_.state != supervisor_state::needs_person)
         set_activity(supervisor_state::working, "rejoining");
     const auto outcome = host_.rejoin();
-    if (outcome.may_start) {
+    // A failed attempt may have copied the whole primary, which then gets as long a rest.
+    const auto wasted = outcome.error.empty() ? clock::duration{} : host_.now() - begun;
+    if (outcome.is_refused) {
+        set_activity(supervisor_state::needs_person, outcome.error);
+    } else if (!outcome.may_start) {
+        set_activity(supervisor_state::working, "will try again: " + outcome.error);
+    } else if (next_step(host_.observe()) == supervision_step::start) {  // a rejoin can take hours
         set_activity(supervisor_state::working, "starting the server as a standby");
         host_.start();
-    } else if (outcome.is_refused) {
-        set_activity(supervisor_state::needs_person, outcome.error);
-    } else {
-        set_activity(supervisor_state::working, "will try again: " + outcome.error);
     }
-    postpone(begun);
+    postpone(wasted);
 }
 
-/// The delay is at least as long as the attempt was, which may have copied the whole primary.
-void supervisor::postpone(clock::time_point begun)
+void supervisor::postpone(clock::duration least)
 {
     retry_delay_ =
         std::clamp<clock::duration>(2 * retry_delay_, std::chrono::seconds{1}, retry_delay_max);
-    const auto now = host_.now();
-    retry_at_ = now + std::max(retry_delay_, now - begun);
+    retry_at_ = host_.now() + std::max(retry_delay_, least);
 }
 
 void supervisor::set_activity(supervisor_state state, std::string text)

@@ -88,7 +88,7 @@ private:
     bool examine();
     bool stop(std::string_view reason);
     void start();
-    void postpone(clock::time_point begun);
+    void postpone(clock::duration least = {});
     void set_activity(problems::supervisor_state state, std::string text);
 
     supervised_host& host_;

@@ -94,10 +94,11 @@ server_condition systemd_host::observe_server()
     const auto unit = unit_.state();
     if (unit.is_changing) return changing;
     const bool has_directory = finds_directory();
-    if (has_directory && has_processes(directory_)) {
-        const auto ready_port = port_of_ready_server(directory_);
-        if (ready_port) port_ = *ready_port;
-        return ready_port ? running : changing;
+    if (const auto server = has_directory ? find_postmaster(directory_) : std::nullopt) {
+        if (server->status.empty() || server->status == "stopping") return changing;
+        port_ = server->port;
+        is_starting_ = server->status == "starting";
+        return running;
     }
     // The files do not matter then: a person may be restoring a backup.
     if (!unit.has_failed && !unit.is_owed_a_start) return stopped;
@@ -136,7 +137,8 @@ void systemd_host::observe_cluster(host_facts& facts)
         facts.primary =
             primary == local_node ? named_primary::this_server : named_primary::other_server;
     if (facts.condition != server_condition::running) return;
-    facts.is_stalled = facts.is_standby && standing.is_stalled;
+    // pgtorii cannot see whether a standby that is not yet consistent receives WAL.
+    facts.is_stalled = facts.is_standby && (standing.is_stalled || is_starting_);
     facts.is_replaced = find_successor(opts_, directory_, *report).has_value();
 }
 
@@ -147,6 +149,7 @@ plan systemd_host::preview_rejoin()
 
 rejoin_outcome systemd_host::rejoin()
 {
+    unit_.claim();  // the crash recovery of pg_rewind ends like a clean stop
     line_splitter lines{std::bind_front(&systemd_host::on_output_line, this)};
     std::ostream output{&lines};
     rejoiner once{opts_, output, output};

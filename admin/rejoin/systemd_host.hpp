@@ -37,9 +37,10 @@ private:
     std::ostream& log_;
     fs::path directory_;
     std::string port_;
-    std::string node_id_;         // as of the last answer of a pgtorii
-    bool is_left_alone_ = false;  // likewise
-    std::string silence_cause_;   // why no pgtorii answers; empty if one does
+    bool is_starting_ = false;
+    std::string node_id_;        // as of the last answer of a pgtorii
+    bool is_left_alone_ = true;  // likewise, and assumed before the first
+    std::string silence_cause_;  // why no pgtorii answers; empty if one does
     problems::supervisor_activity logged_;
     problems::supervisor_activity sent_;
     clock::time_point sent_at_{};

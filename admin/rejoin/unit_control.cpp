@@ -21,7 +21,7 @@ namespace pgtorii::admin::rejoin {
 namespace {
 
 constexpr std::size_t unit_reply_bytes_max = 8192;
-constexpr std::string_view own_stop_property = "StoppedBySupervisor";
+constexpr std::string_view claim_property = "ClaimedBySupervisor";
 
 std::string systemctl(std::vector<std::string> words, const std::string& unit)
 {
@@ -47,10 +47,12 @@ unit_state parse_unit_state(std::string_view text)
     const bool has_failed_to_start =
         state == "failed" &&
         time_of("InactiveExitTimestampMonotonic") > time_of("ActiveEnterTimestampMonotonic");
+    // systemctl stop ends a start by SIGTERM, which leaves the unit failed.
+    if (has_failed_to_start && values["Job"].empty() && text.contains("status=15/TERM")) return {};
     return {.is_changing = !values["Job"].empty() || state == "activating" ||
                            state == "deactivating" || values["LoadState"] == "masked",
             .has_failed = state == "failed",
-            .is_owed_a_start = has_failed_to_start || values.contains(own_stop_property)};
+            .is_owed_a_start = has_failed_to_start || values.contains(claim_property)};
 }
 
 unit_control::unit_control(const std::string& unit)
@@ -65,7 +67,7 @@ unit_control::unit_control(const std::string& unit)
     if (pid < 0) throw failure{fmt::format("could not fork: {}", std::strerror(errno))};
     if (pid > 0) return;
     child_.close();
-    for (request wanted{}; ::recv(parent.get(), &wanted, sizeof wanted, 0) > 0;) {
+    for (auto wanted = request::show; ::recv(parent.get(), &wanted, sizeof wanted, 0) > 0;) {
         std::string reply;
         try {
             reply = '+' + serve(wanted, unit);
@@ -77,27 +79,28 @@ unit_control::unit_control(const std::string& unit)
     ::_exit(0);
 }
 
-/// A file tells our own stop from that of a person, also after a restart of the supervisor.
+/// A file tells our own stop or repair from a clean stop by a person, also after a restart of the
+/// supervisor.
 std::string unit_control::serve(request wanted, const std::string& unit)
 {
-    const auto own_stop = fmt::format("/run/pgtorii-stopped.{}", unit);
-    if (wanted == request::stop) {
-        if (!std::ofstream{own_stop})
+    const auto claim_file = fmt::format("/run/pgtorii-claimed.{}", unit);
+    if (wanted == request::stop || wanted == request::claim) {
+        if (!std::ofstream{claim_file})
             throw failure{
-                fmt::format("could not create \"{}\": {}", own_stop, std::strerror(errno))};
-        return systemctl({"stop"}, unit);
+                fmt::format("could not create \"{}\": {}", claim_file, std::strerror(errno))};
+        return wanted == request::stop ? systemctl({"stop"}, unit) : "";
     }
     if (wanted == request::reset) return systemctl({"reset-failed"}, unit);
     if (wanted == request::start) {
         systemctl({"start"}, unit);
-        std::filesystem::remove(own_stop);
+        std::filesystem::remove(claim_file);
         return {};
     }
-    auto shown = systemctl({"show", "--property=LoadState,ActiveState,Job,"
+    auto shown = systemctl({"show", "--property=LoadState,ActiveState,Job,ExecStartPre,ExecStart,"
                                     "InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic"},
                            unit);
-    if (shown.contains("ActiveState=active")) std::filesystem::remove(own_stop);
-    if (std::filesystem::exists(own_stop)) shown += fmt::format("\n{}=yes", own_stop_property);
+    if (shown.contains("ActiveState=active")) std::filesystem::remove(claim_file);
+    if (std::filesystem::exists(claim_file)) shown += fmt::format("\n{}=yes", claim_property);
     return shown;
 }
 

@@ -10,7 +10,7 @@ namespace pgtorii::admin::rejoin {
 struct unit_state {
     bool is_changing = false;  ///< A job is queued or running, or the unit is masked.
     bool has_failed = false;
-    bool is_owed_a_start = false;  ///< Its last start has failed, or stop() has stopped it.
+    bool is_owed_a_start = false;  ///< Its last start has failed, or see claim().
 };
 
 /// Parses the output of `systemctl show`.
@@ -28,11 +28,13 @@ public:
     /// These two return when systemd's job has ended.
     void start() { ask(request::start); }
     void stop() { ask(request::stop); }
+    /// Sets is_owed_a_start until the unit is active, or the host boots. stop() does that too.
+    void claim() { ask(request::claim); }
     void reset_failure() { ask(request::reset); }
     bool is_connected() const { return child_.is_open(); }
 
 private:
-    enum class request : char { show = 'w', start = 'a', stop = 'o', reset = 'r' };
+    enum class request : char { show = 'w', start = 'a', stop = 'o', reset = 'r', claim = 'c' };
 
     static std::string serve(request wanted, const std::string& unit);
     std::string ask(request wanted);

@@ -234,6 +234,7 @@ bool probe::after_login()
         stage_ = stage::write;
         client_.query(fmt::format(write_test, write_limit_.count(),
                                   what_ == look_for::write ? wal_write : "true"));
+        client_.require_success();
     }
     return true;
 }
@@ -250,6 +251,7 @@ void probe::ask_for_role()
     result_.facts.is_receiver_unknown = true;
     for (std::size_t i = 0; i < texts.size(); ++i) {
         if (!is_skipped(i)) client_.query(texts[i]);
+        if (i == q_recovery) client_.require_success();
     }
 }
 
@@ -279,7 +281,7 @@ bool probe::after_role()
         ask_for_role();
         return true;
     }
-    if (needs_identifier_ && result_.facts.system_identifier == 0) {
+    if (needs_identifier_ && result_.facts.system_identifier == 0 && !is_skipped(q_identifier)) {
         stage_ = stage::identifier;
         client_.query("SELECT system_identifier FROM pg_catalog.pg_control_system()");
         return true;
@@ -291,6 +293,8 @@ bool probe::after_role()
 void probe::after_identifier()
 {
     if (!has_reply(client_.reply())) return;
+    if (const auto& error = client_.reply().error; error && is_lasting_error(*error))
+        result_.unsupported |= 1U << q_identifier;
     result_.facts.system_identifier = identifier_from(client_.reply().last_row()[0].text);
     note_answer();
 }

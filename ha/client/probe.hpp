@@ -57,6 +57,7 @@ private:
         q_receivers,
         q_limits,
         question_count,
+        q_identifier = question_count,  // follows only if q_history has failed
     };
 
     bool after_login();

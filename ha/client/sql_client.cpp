@@ -40,6 +40,7 @@ bool sql_client::begin_request()
     if (state_ == state::idle) {
         state_ = state::asking;
         error_.reset();
+        required_request_.reset();
         complete_count_ = reply_bytes_ = row_count_ = 0;
     }
     return state_ == state::asking;
@@ -154,7 +155,7 @@ void sql_client::on_error(std::span<const std::byte> body)
               .is_fatal = fields.is_fatal() || state_ != state::asking,
               .is_server_fault = is_server_fault(fields)};
     if (state_ == state::asking) replies_[complete_count_].error = error_;
-    if (error_->is_fatal) fail(errc::server_refused);
+    if (error_->is_fatal || required_request_ == complete_count_) fail(errc::server_refused);
 }
 
 error_code sql_client::on_reply_message(char type, std::span<const std::byte> body)

@@ -49,6 +49,8 @@ public:
     void query(std::string_view sql);
     /// Like query(), but runs the statements in one transaction, with one reply.
     void execute(std::initializer_list<sql_statement> statements);
+    /// Makes an ERROR of the last request a failure(), so that no further reply is waited for.
+    void require_success() { required_request_ = replies_.size() - 1; }
     bool is_prepared(std::string_view name) const { return prepared_.contains(name); }
 
     /// Returns a reply for each request that went out together.
@@ -118,7 +120,8 @@ private:
     std::set<std::string, std::less<>> prepared_;
     std::vector<sql_reply> replies_;
     std::size_t complete_count_ = 0;  // of replies_
-    bool is_in_result_ = false;       // further rows belong to the last result
+    std::optional<std::size_t> required_request_;
+    bool is_in_result_ = false;  // further rows belong to the last result
     std::size_t reply_bytes_ = 0;
     std::size_t row_count_ = 0;
 };

@@ -110,6 +110,29 @@ def test_the_supervisor_rests_after_a_clean_stop_a_detach_and_a_pause(cluster):
         wait_for_streaming(cluster, machine, mark)
 
 
+def test_the_supervisor_rests_after_a_start_that_was_stopped(cluster):
+    machine = a_standby(cluster)
+    machine.run("mv /etc/pgtorii/rejoin /root; install -m 755 <(cat) /etc/pgtorii/rejoin",
+                "#!/bin/sh\ntouch /run/guarding; sleep 600\n")
+    machine.run(f"systemctl restart --no-block {cluster.unit}; until [ -e /run/guarding ]; do sleep 0.1; done")
+    machine.run(f"mv /root/rejoin /etc/pgtorii; systemctl stop {cluster.unit}")
+    time.sleep(THREE_ROUNDS)
+    assert not runs(machine)
+    machine.run(f"systemctl start {cluster.unit}")
+    cluster.wait_until_healthy()
+
+
+def test_a_standby_that_would_promote_itself_is_not_started(cluster):
+    machine = a_standby(cluster)
+    mark, file = machine.log.mark(), f"/etc/postgresql/{cluster.major}/main/conf.d/target.conf"
+    machine.run(f"cat >{file}", "recovery_target = immediate\nrecovery_target_action = promote\n")
+    kill_server(cluster, machine)
+    wait_for_activity(cluster, cluster.primary, "recovery_target directs the recovery")
+    assert not runs(machine)
+    machine.run(f"rm {file}")
+    wait_for_streaming(cluster, machine, mark)
+
+
 def test_nothing_is_copied_onto_a_missing_mount(cluster):
     machine = a_standby(cluster)
     for path in (data_of(cluster), f"{data_of(cluster)}/pg_wal"):

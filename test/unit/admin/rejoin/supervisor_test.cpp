@@ -43,6 +43,7 @@ struct simulated_host final : supervised_host {
         require_failed_server();
         ++rejoin_count;
         time += rejoin_time;
+        is_left_alone = std::exchange(is_detached_during_rejoin, false);
         if (!has_quorum || !reaches_primary)
             return {.may_start = is_standby, .error = "timeout expired"};
         if (is_refused) return {.may_start = is_standby, .is_refused = true, .error = "restored"};
@@ -83,7 +84,7 @@ struct simulated_host final : supervised_host {
     {
         const bool coin = random() % 2 == 0;
         const bool runs = condition == server_condition::running;
-        switch (random() % 11) {
+        switch (random() % 12) {
         case 0: condition = runs ? server_condition::failed : condition; break;
         case 1:
             condition = coin && runs ? server_condition::stopped : server_condition::running;
@@ -95,6 +96,7 @@ struct simulated_host final : supervised_host {
         case 6: needs_repair = true; break;
         case 7: is_refused = coin; break;
         case 8: can_start = coin; break;
+        case 10: is_detached_during_rejoin = true; break;
         case 9: is_named_primary = false; break;
         default:
             if (runs && !needs_repair) {
@@ -116,6 +118,7 @@ struct simulated_host final : supervised_host {
     bool is_named_primary = false;
     bool is_failover_running = false;
     bool is_left_alone = false;
+    bool is_detached_during_rejoin = false;
     int rejoin_count = 0;
     problems::supervisor_activity activity;
 };
@@ -135,12 +138,13 @@ TEST_CASE("The supervisor harms nothing during random faults, and repairs the se
             host.run(*loop, std::chrono::seconds{random() % 40});
         }
         host.has_quorum = host.reaches_primary = host.can_start = true;
-        host.is_left_alone = host.is_failover_running = false;
+        host.is_left_alone = host.is_failover_running = host.is_detached_during_rejoin = false;
         const auto before = host.condition;
         host.run(*loop, 2 * supervisor::retry_delay_max + supervisor::stall_grace);
         if (before == server_condition::stopped || host.is_named_primary) {
             REQUIRE(host.condition == before);
-        } else if (host.is_refused && (host.needs_repair || !host.is_standby)) {
+        } else if (host.is_refused &&
+                   (host.needs_repair || !host.is_standby || before == server_condition::failed)) {
             REQUIRE(host.activity.state == supervisor_state::needs_person);
             REQUIRE((host.is_standby || host.condition == server_condition::failed));
         } else {
@@ -150,16 +154,30 @@ TEST_CASE("The supervisor harms nothing during random faults, and repairs the se
     }
 }
 
-TEST_CASE("The supervisor spaces its attempts, and spends at most half of the time on them")
+TEST_CASE(
+    "The supervisor spaces its attempts, and spends at most half of the time on failed rejoins")
 {
     simulated_host host;
     host.condition = server_condition::failed;
-    host.can_start = false;
+    host.is_standby = host.reaches_primary = false;
     host.rejoin_time = GENERATE(0min, 10min);
     supervisor loop{host};
     host.run(loop, 1h);
     CHECK(host.rejoin_count == (host.rejoin_time == 0min ? 124 : 3));
-    CHECK(host.activity.text == "will try again: systemctl failed");
+    CHECK(host.activity.text == "will try again: timeout expired");
+}
+
+TEST_CASE("A long rejoin that has succeeded does not delay the supervisor")
+{
+    simulated_host host;
+    host.condition = server_condition::failed;
+    host.rejoin_time = 3h;
+    supervisor loop{host};
+    host.run(loop, 1s);
+    host.condition = server_condition::failed;
+    host.rejoin_time = {};
+    host.run(loop, supervisor::retry_delay_max);
+    CHECK(host.condition == server_condition::running);
 }
 
 TEST_CASE("The supervisor starts a standby without a quorum")
@@ -180,6 +198,7 @@ TEST_CASE("A unit's state tells a failed start from a later failure")
                                 "\nActiveEnterTimestampMonotonic=" + std::to_string(active));
     };
     CHECK(state_of("ActiveState=failed\nJob=", 7, 5).is_owed_a_start);
+    CHECK_FALSE(state_of("ActiveState=failed\nExecStartPre={ status=15/TERM }", 7, 5).has_failed);
     CHECK_FALSE(state_of("ActiveState=failed\nJob=", 5, 7).is_owed_a_start);
     CHECK_FALSE(state_of("ActiveState=inactive\nJob=", 7, 5).is_owed_a_start);
     CHECK_FALSE(state_of("ActiveState=inactive\nJob=", 0, 0).is_changing);

@@ -279,6 +279,39 @@ TEST_CASE("A server that shuts down between questions says no, too")
     CHECK(seen.sqlstate == "57P01");
 }
 
+TEST_CASE("An error of the first query is a refusal at once, even if the others hang")
+{
+    driven_probe check(login, GENERATE(look_for::role, look_for::write));
+    auto said = start_of_server();
+    add_error(said, "ERROR", "57014");
+    check.on_bytes(said.bytes());
+    REQUIRE(check.is_done());
+    CHECK(check.take_result().verdict == verdict::refused);
+}
+
+TEST_CASE("A query for the system identifier that is denied is not repeated")
+{
+    unsigned skipped = 0;
+    for (const std::size_t round_count : {2U, 1U}) {
+        probe check(login, look_for::role, skipped);
+        check.require_identifier();
+        check.client().on_bytes(start_of_server().bytes());
+        std::size_t rounds = 0;
+        for (; check.advance(); ++rounds) {
+            message_buffer said;
+            if (rounds == 0) add_answer(said, {{"t"}});
+            for (auto i = rounds == 0 ? 1U : 0U; i < check.client().replies().size(); ++i) {
+                add_error(said, "ERROR", "42501");
+                said.ready_for_query('I');
+            }
+            check.client().on_sent();
+            check.client().on_bytes(said.bytes());
+        }
+        CHECK(rounds == round_count);
+        skipped = check.take_result().unsupported;
+    }
+}
+
 TEST_CASE("An answer stays valid if the server says goodbye in the same read")
 {
     probe check(login);
