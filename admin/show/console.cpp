@@ -57,6 +57,15 @@ std::string invalid_command(std::string_view text)
     return fmt::format("invalid command '{}', use SHOW HELP;", text);
 }
 
+/// Returns true if a session of that name, or of any if it is empty, is left on the servers that
+/// the name had before a reload.
+bool has_outdated_session(const core::census& all, std::string_view name)
+{
+    return std::ranges::any_of(all.sessions, [name](const core::session_facts& each) {
+        return each.has_outdated_definition && (name.empty() || each.login_database == name);
+    });
+}
+
 }  // namespace
 
 /// A command for administrators.
@@ -225,6 +234,15 @@ console::outcome console::pause(call asked)
     const auto& name = asked.command.argument;
     if (databases.is_paused(name)) co_return "already suspended/paused";
     databases.pause(name);
+    const auto is_settled = [&](const core::census& all) {
+        return !databases.is_paused(name) || !has_outdated_session(all, name);
+    };
+    // A pause of all names covers every cluster anyway.
+    for (bool must_wait = !name.empty(); must_wait;) {
+        const auto failure = co_await wait_for_census(asked, is_settled);
+        must_wait =
+            failure == census_failure && proxy_.availability() != ha::availability::stopping;
+    }
     if (co_await databases.wait_until_unused(name, asked.query.is_wanted)) co_return "";
     databases.resume(name);
     co_return "PAUSE was canceled before it completed";
@@ -273,7 +291,8 @@ console::outcome console::wait_close(call asked)
         const auto is_outdated = [&](const core::parked_link_facts& each) {
             return is_meant(each.is_defined, each.database) && each.link.is_outdated;
         };
-        return std::ranges::none_of(all.sessions, holds_outdated) &&
+        return !has_outdated_session(all, name) &&
+               std::ranges::none_of(all.sessions, holds_outdated) &&
                std::ranges::none_of(all.parked, is_outdated);
     };
     co_return co_await wait_for_census(asked, are_closed);

@@ -203,11 +203,15 @@ bool cluster_set::is_paused(const std::string& name) const
 {
     if (name.empty() || config::definition_of(*process_.settings, name))
         return paused_.contains(name);
-    return managed_.paused() && managed_.paused()->contains(pool_name_of(name));
+    return pauses_managed_ && std::ranges::any_of(paused_, [&](const std::string& each) {
+               return !config::definition_of(*process_.settings, each) &&
+                      pool_name_of(each) == pool_name_of(name);
+           });
 }
 
 void cluster_set::set_paused(const std::string& name, bool is_paused)
 {
+    if (!is_paused && begin_reloads_) begin_reloads_();
     const bool is_defined = config::definition_of(*process_.settings, name) != nullptr;
     if (is_paused) {
         paused_.insert(name);
@@ -222,16 +226,26 @@ void cluster_set::set_paused(const std::string& name, bool is_paused)
     publish_paused();
 }
 
+std::shared_ptr<void> cluster_set::defer_resumes()
+{
+    ++deferral_count_;
+    return {this, [](cluster_set* self) {
+                if (--self->deferral_count_ == 0 && !self->paused_targets_.empty())
+                    self->publish_paused();
+            }};
+}
+
 void cluster_set::resume_managed()
 {
     pauses_managed_ = false;
-    if (!paused_.empty()) publish_paused();
+    if (!paused_targets_.empty()) publish_paused();
 }
 
 void cluster_set::publish_paused()
 {
-    std::erase_if(paused_targets_,
-                  [this](const auto& each) { return !paused_.contains(each.name); });
+    std::erase_if(paused_targets_, [this](const auto& each) {
+        return deferral_count_ == 0 && !paused_.contains(each.name);
+    });
     for (const auto& name : paused_) {
         const auto definition =
             name.empty() ? nullptr : config::definition_of(*process_.settings, name);
@@ -250,14 +264,32 @@ void cluster_set::publish_paused()
 /// its auth_dbname stays, so that it closes the connection of its lookups.
 paused_databases cluster_set::paused_for(const std::string& definition) const
 {
-    if (paused_.empty()) return nullptr;
+    if (paused_targets_.empty()) return nullptr;
     const auto defined = config::definition_of(*process_.settings, definition);
-    auto names = paused_;
-    std::erase_if(names, [&](const std::string& name) {
-        return !name.empty() && !(defined && name == defined->auth_dbname) &&
-               !paused_targets_.contains({name, true, definition});
-    });
+    std::set<std::string> names;
+    for (const auto& each : paused_targets_) {
+        if (each.name.empty() || (defined && each.name == defined->auth_dbname) ||
+            (each.is_defined && each.target == definition))
+            names.insert(each.name);
+    }
     return shared_names(std::move(names));
+}
+
+/// Returns true if no connection of that paused name is left, whichever cluster has served it.
+bool cluster_set::close_unused(const std::string& name)
+{
+    bool is_unused = true;
+    for (auto* const each : pools_of(name)) is_unused &= each->close_unused(pool_name_of(name));
+    if (name.empty()) return is_unused;
+    for (const auto& definition : {name, std::string{config::database_definition::fallback_name}}) {
+        if (const auto found = defined_.find(definition); found != defined_.end())
+            is_unused &= found->second->pools().close_unused(name);
+    }
+    for (const auto& each : paused_targets_) {
+        if (each.name == name && !each.is_defined)
+            is_unused &= managed_.pools().close_unused(each.target);
+    }
+    return is_unused;
 }
 
 awaitable<bool> cluster_set::wait_until_unused(std::string name, std::function<bool()> is_wanted)
@@ -268,9 +300,7 @@ awaitable<bool> cluster_set::wait_until_unused(std::string name, std::function<b
     co_await process_.synchronize_workers();
     for (;;) {
         if (!is_paused(name) || !is_wanted()) co_return false;
-        bool is_unused = true;
-        for (auto* const each : pools_of(name)) is_unused &= each->close_unused(pool_name_of(name));
-        if (is_unused) break;
+        if (close_unused(name)) break;
         poll.expires_after(poll_period);
         (void)co_await poll.async_wait(runtime::tuple_token);
     }
@@ -294,6 +324,12 @@ void cluster_set::reconnect(const std::string& name)
 void cluster_set::end_sessions(const std::string& name)
 {
     for (auto* const each : pools_of(name)) each->end_sessions(pool_name_of(name));
+    managed_.pools().on_each_context([name](cluster_context& context) {
+        context.worker().for_each_session([&name](hosted_session& each) {
+            const auto facts = each.describe();
+            if (facts.has_outdated_definition && facts.login_database == name) each.wake(event_end);
+        });
+    });
 }
 
 void cluster_set::set_disabled(const std::string& name, bool is_disabled)

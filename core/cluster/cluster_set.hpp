@@ -4,10 +4,12 @@
 #include "core/cluster/database_operations.hpp"
 #include "core/cluster/defined_cluster.hpp"
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
 #include <string>
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -32,6 +34,14 @@ public:
     /// Does that, and returns when it has been posted to the workers.
     runtime::awaitable<> update_defined();
     void sweep(clock::time_point now);
+    /// While the result lives, a resume releases no session. A reload holds it, because a resume
+    /// that follows its signal is meant for the new servers.
+    [[nodiscard]] std::shared_ptr<void> defer_resumes();
+    /// `begin_reloads` begins any reload that has been requested.
+    void before_each_resume(std::function<void()> begin_reloads)
+    {
+        begin_reloads_ = std::move(begin_reloads);
+    }
     /// Ends the pauses of the managed cluster for good, also that of all names.
     void resume_managed();
     runtime::awaitable<> stop_monitoring();
@@ -69,6 +79,7 @@ private:
     std::vector<cluster_pools*> pools_of(const std::string& name);
     void set_paused(const std::string& name, bool is_paused);
     void publish_paused();
+    bool close_unused(const std::string& name);
     paused_databases paused_for(const std::string& definition) const;
     void leave_database(const std::vector<config::server_host>& hosts, const std::string& database);
     bool is_managed(const ha::socket_address& address) const;
@@ -80,6 +91,8 @@ private:
     std::set<std::string> paused_;  // as the administrator has named them
     std::set<paused_target> paused_targets_;
     std::set<std::string> disabled_;
+    std::function<void()> begin_reloads_;
+    int deferral_count_ = 0;
     bool pauses_managed_ = true;
     bool is_stopped_ = false;
 };

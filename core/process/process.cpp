@@ -60,6 +60,7 @@ process::process(configuration first, startup_files files,
                                                      .watchdog = watchdog_.get(),
                                                      .watchdog_report = watchdog_report_},
                                      std::move(sockets), *serving);
+    proxy_->clusters().before_each_resume([this] { signals_.take_reload(); });
 }
 
 void process::join_watchdog(ha::watchdog_config config, bool is_witness)
@@ -122,11 +123,17 @@ void process::stop(stop_mode mode)
     if (is_first) tasks_.spawn([this] { return shut_down(); });
 }
 
+std::shared_ptr<void> process::defer_resumes()
+{
+    return proxy_ ? proxy_->clusters().defer_resumes() : nullptr;
+}
+
 awaitable<reload_result> process::reload()
 {
     // PgBouncer's log is rotated by renaming it, and then reloading.
     if (settings_->is_from_pgbouncer_ini) (void)rotate_log();
-    return reloader_.run();
+    const auto deferral = defer_resumes();
+    co_return co_await reloader_.run();
 }
 
 ha::outcome process::rotate_log()
@@ -183,7 +190,9 @@ void process::run_command(ha::cluster_command what, const command_reply& done)
 {
     switch (what) {
     case ha::cluster_command::reload:
-        return admin_tasks_.spawn([this, done] { return reload_and_reply(done); });
+        // The next signal may be handled before the task begins.
+        return admin_tasks_.spawn(
+            [this, done, deferral = defer_resumes()] { return reload_and_reply(done); });
     case ha::cluster_command::rotate_log: return done(rotate_log());
     case ha::cluster_command::stop_smart: stop(stop_mode::smart); break;
     case ha::cluster_command::stop_fast: stop(stop_mode::fast); break;

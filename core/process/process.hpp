@@ -76,6 +76,7 @@ private:
     runtime::awaitable<ha::outcome> install(settings_ptr settings, login_rules_ptr login,
                                             std::optional<runtime::tls_contexts> tls);
     void on_signal(signal_request request, int signal_number);
+    std::shared_ptr<void> defer_resumes();
     void pause_by_signal(bool pauses);
     runtime::awaitable<> report_suppressed_messages();
     runtime::awaitable<> shut_down();

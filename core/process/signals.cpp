@@ -2,10 +2,34 @@
 
 #include "core/runtime/log/log.hpp"
 
+#include <cerrno>
 #include <csignal>
+#include <sys/signalfd.h>
+#include <system_error>
+#include <unistd.h>
 #include <utility>
 
 namespace pgtorii::core {
+namespace {
+
+sigset_t reload_signal_set()
+{
+    sigset_t signals;
+    ::sigemptyset(&signals);
+    ::sigaddset(&signals, SIGHUP);
+    return signals;
+}
+
+int open_reload_signals()
+{
+    block_reload_signal();
+    const auto signals = reload_signal_set();
+    const int opened = ::signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
+    if (opened < 0) throw std::system_error{errno, std::generic_category(), "signalfd"};
+    return opened;
+}
+
+}  // namespace
 
 signal_request request_of(int signal_number, signal_dialect dialect)
 {
@@ -29,25 +53,50 @@ void reset_inherited_signals()
     ::sigprocmask(SIG_SETMASK, &none, nullptr);
 }
 
+void block_reload_signal()
+{
+    const auto signals = reload_signal_set();
+    ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+}
+
 signal_watch::signal_watch(boost::asio::io_context& home, handler on_request,
                            signal_dialect dialect)
     : signals_(home, SIGTERM, SIGINT, SIGQUIT),
+      reloads_(home, open_reload_signals()),
       on_request_(std::move(on_request)),
       dialect_(dialect)
 {
-    signals_.add(SIGHUP);
     signals_.add(SIGUSR1);
     // Pgpool-II uses these inside; from outside they must not end the process.
     std::signal(SIGUSR2, SIG_IGN);
     std::signal(SIGPIPE, SIG_IGN);
     if (dialect == signal_dialect::pgbouncer) signals_.add(SIGUSR2);
     wait();
+    wait_for_reload();
+}
+
+void signal_watch::take_reload()
+{
+    signalfd_siginfo taken{};
+    if (!is_stopped_ && ::read(reloads_.native_handle(), &taken, sizeof taken) > 0)
+        on_request_(request_of(SIGHUP, dialect_), SIGHUP);
+}
+
+void signal_watch::wait_for_reload()
+{
+    reloads_.async_wait(boost::asio::posix::stream_descriptor::wait_read,
+                        [this](const boost::system::error_code& failure) {
+                            if (failure || is_stopped_) return;
+                            wait_for_reload();
+                            take_reload();
+                        });
 }
 
 void signal_watch::stop()
 {
     is_stopped_ = true;
     signals_.cancel();
+    reloads_.cancel();
 }
 
 void signal_watch::wait()

@@ -3,6 +3,7 @@
 #include "config/parameters/settings.hpp"
 
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/signal_set.hpp>
 
 #include <cstdint>
@@ -37,6 +38,10 @@ signal_request request_of(int signal_number, signal_dialect dialect = signal_dia
 /// For the beginning of main.
 void reset_inherited_signals();
 
+/// Blocks SIGHUP, which then stays pending until signal_watch reads it. Call it before any thread
+/// is started.
+void block_reload_signal();
+
 /// Catches the signals of signal_request, ignores SIGPIPE, and makes SIGUSR2 harmless. `on_request`
 /// runs on the context's thread, with the signal's number. Only one may exist.
 class signal_watch {
@@ -45,13 +50,18 @@ public:
 
     signal_watch(boost::asio::io_context& home, handler on_request,
                  signal_dialect dialect = signal_dialect::pgpool);
+    /// Handles a SIGHUP that has been sent by now. A signal handler could not ensure that, because
+    /// it may run later, on any thread.
+    void take_reload();
     /// No call comes after it. On the context's thread, or when that does not run.
     void stop();
 
 private:
     void wait();
+    void wait_for_reload();
 
     boost::asio::signal_set signals_;
+    boost::asio::posix::stream_descriptor reloads_;  // a signalfd
     handler on_request_;
     signal_dialect dialect_;
     bool is_stopped_ = false;

@@ -304,7 +304,9 @@ std::optional<session_process> client_session::as_process() const
 
 session_facts client_session::describe() const
 {
-    return facts_of(session_);
+    auto facts = facts_of(session_);
+    facts.has_outdated_definition = has_outdated_definition();
+    return facts;
 }
 
 bool client_session::is_busy_since(clock::time_point then) const
@@ -325,10 +327,10 @@ bool client_session::uses_database(std::string_view database) const
            (database.empty() ? !client.wants_console() : client.pool->name == database);
 }
 
-void client_session::check_definition()
+bool client_session::has_outdated_definition() const
 {
-    auto& client = session_.client;
-    if (!client.pool || client.wants_console()) return;
+    const auto& client = session_.client;
+    if (!client.pool || client.wants_console()) return false;
     const auto now = config::definition_of(*client.worker.settings, client.login_database());
     const auto* const own = client.login ? client.login->definition.get() : nullptr;
     // A shared connection gets the settings of the session's login, even from a new server.
@@ -338,7 +340,13 @@ void client_session::check_definition()
         return now->name == own->name && now->user == own->user &&
                (now->settings == own->settings || keeps_connection);
     };
-    if (now && own ? is_same() : !now && !own) return;
+    return now && own ? !is_same() : now || own;
+}
+
+void client_session::check_definition()
+{
+    if (!has_outdated_definition()) return;
+    auto& client = session_.client;
     client.explain_end("The definition of the database has changed. Reconnect to use the new one.");
     // A request that waits must not reach the servers of the old definition.
     const bool is_unsent = session_.checkout.connections.empty() || !client.is_served;

@@ -51,6 +51,7 @@ private:
     runtime::task<> run();
     runtime::task<bool> enter();
     void note_unpooled();
+    bool has_outdated_definition() const;
     [[gnu::noinline]] void break_off(const std::exception& failure);
     [[gnu::noinline]] void end_service();
     runtime::task<> leave();

@@ -94,6 +94,9 @@ struct session_facts {
     /// `login_database` has its own servers, so the node IDs are not those of the managed cluster.
     bool is_defined = false;
     session_replication replication = session_replication::none;
+    /// A reload has given `login_database` another definition. The session may still be finishing
+    /// a transaction on the servers of the old one.
+    bool has_outdated_definition = false;
 
     /// Returns the database as pool_origin::name has it.
     const std::string& pool_name() const { return is_defined ? login_database : database; }

@@ -15,13 +15,14 @@ class Proxy:
     def __init__(self, cluster, pool_mode: str):
         self.port, directory = harness.hold_port(), harness.make_directory()
         (directory / "users").write_text('"postgres" ""\n')
-        (directory / "pgbouncer.ini").write_text(
+        self.ini = directory / "pgbouncer.ini"
+        self.ini.write_text(
             f"[databases]\nshop = host=127.0.0.1 port={cluster.primary.port} dbname=postgres\n"
             f"other = host=127.0.0.1 port={cluster.primary.port} dbname=postgres pool_mode=transaction\n"
             f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {self.port}\nunix_socket_dir = {directory}\n"
             f"auth_type = trust\nauth_file = users\nadmin_users = postgres\npool_mode = {pool_mode}\n"
             + (f"user = {harness.OWNER}\n" if os.geteuid() == 0 else ""))
-        self.process = harness.start_process([Gate.program, "-n", "-f", directory / "pgbouncer.ini"],
+        self.process = harness.start_process([Gate.program, "-n", "-f", self.ini],
                                              directory / "output", as_owner=False, environment=SANITIZER_OPTIONS)
         self.log = harness.LogFile(directory / "output")
 
@@ -83,6 +84,19 @@ def test_sigusr1_pauses_and_sigusr2_resumes(cluster):
         proxy.signal(signal.SIGUSR2, "resuming")
         assert client.answer().one == "1"
         proxy.signal(signal.SIGTERM)
+
+
+def test_a_resume_right_after_sighup_comes_after_the_reload(cluster):
+    cluster.primary.run("CREATE DATABASE moved")
+    with running(cluster) as proxy, proxy.client() as client, proxy.client("pgbouncer") as console:
+        for before, after in [("postgres", "moved"), ("moved", "postgres")] * 50:
+            assert console.query("PAUSE").tags == ["PAUSE"]
+            client.send(wire.query("SELECT current_database()"))
+            proxy.ini.write_text(proxy.ini.read_text().replace(f"dbname={before}", f"dbname={after}"))
+            os.kill(proxy.process.pid, signal.SIGHUP)
+            os.kill(proxy.process.pid, signal.SIGUSR2)
+            assert client.answer().one == after
+        proxy.signal(signal.SIGINT)
 
 
 def test_a_shutdown_sends_no_request_to_a_paused_server(cluster):

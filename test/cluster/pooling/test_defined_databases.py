@@ -3,6 +3,7 @@
 import contextlib
 import re
 import select
+import signal
 import subprocess
 import time
 
@@ -686,6 +687,49 @@ def test_a_reload_that_points_a_name_elsewhere_does_not_end_its_pause(cluster):
         console.ask("RESUME web")
         assert client.answer().one == "1"
     assert primary.one("SELECT count(*) FROM t WHERE i = 93", dbname="shop") == 0
+
+
+def test_the_console_covers_a_transaction_on_the_servers_that_its_name_had_before_a_reload(cluster):
+    fallback = on(cluster.primary, "*", dbname="")
+    with other_cluster() as other:
+        own = on(other, "shop")
+        for before, after, server in (((fallback,), (fallback, own), cluster.primary), ((), (own,), cluster.primary),
+                                      ((own,), (), other)):
+            for command, is_first in (("PAUSE", True), ("PAUSE", False), ("WAIT_CLOSE", False), ("KILL", False)):
+                with start(cluster, *before, is_managed=fallback not in before) as gate, \
+                        gate.wire(database="shop") as client, gate.wire(database="pgbouncer", user="admin") as console:
+                    client.query("BEGIN; INSERT INTO t VALUES (94)")
+                    if is_first:
+                        assert is_silent(console.send(wire.query(f"{command} shop")), 0.2)
+                    gate.reload(**{"database_definition0": None} | numbered(*after))
+                    if not is_first:
+                        console.send(wire.query(f"{command} shop"))
+                    if command == "KILL":
+                        assert client.answer().error["C"] == "57P01"
+                    else:
+                        assert is_silent(console, 0.3), (command, is_first, before)
+                        assert client.query("ROLLBACK").tags == ["ROLLBACK"]
+                    assert console.answer().error is None
+                    wait_for_no_backend(server, "state = 'idle in transaction'")
+
+
+def test_a_resume_does_not_overtake_a_reload(cluster):
+    with other_cluster() as other, start(cluster, on(cluster.primary, "shop")) as gate, \
+            gate.wire(database="shop") as client:
+        console, directory = Console(gate), gate.conf.parent
+        client.query(WHERE)
+        console.ask("PAUSE shop")
+        client.send(wire.query(WHERE))
+        gate.reload(secret_refresh_command=f"while [ -e {directory}/slow ]; do sleep 0.1; done")
+        (directory / "slow").touch()
+        gate.write_conf(**numbered(on(other, "shop")))
+        mark = gate.log.mark()
+        gate.process.send_signal(signal.SIGHUP)
+        gate.log.wait_for("reload config files", mark)
+        console.ask("RESUME shop")
+        assert is_silent(client, 0.3)
+        (directory / "slow").unlink()
+        assert client.answer().one == f"{other.port} shop postgres"
 
 
 def test_a_pause_may_outlast_failover_hold_timeout():
