@@ -141,7 +141,7 @@ int serve(const core::command_line& call)
     }
     std::optional<core::detachment> detached;
     if (!call.stays_in_foreground) detached = core::detachment::begin();
-    core::block_reload_signal();
+    core::block_command_signals();
     auto file = load(call);
     if (file.loaded.has_errors()) return exit_fatal;
     if (file.pgbouncer) core::become_process_user(file.pgbouncer->process_user);

@@ -211,7 +211,6 @@ bool cluster_set::is_paused(const std::string& name) const
 
 void cluster_set::set_paused(const std::string& name, bool is_paused)
 {
-    if (!is_paused && begin_reloads_) begin_reloads_();
     const bool is_defined = config::definition_of(*process_.settings, name) != nullptr;
     if (is_paused) {
         paused_.insert(name);

@@ -4,12 +4,10 @@
 #include "core/cluster/database_operations.hpp"
 #include "core/cluster/defined_cluster.hpp"
 
-#include <functional>
 #include <map>
 #include <memory>
 #include <set>
 #include <string>
-#include <utility>
 
 namespace pgtorii::core {
 
@@ -37,11 +35,6 @@ public:
     /// While the result lives, a resume releases no session. A reload holds it, because a resume
     /// that follows its signal is meant for the new servers.
     [[nodiscard]] std::shared_ptr<void> defer_resumes();
-    /// `begin_reloads` begins any reload that has been requested.
-    void before_each_resume(std::function<void()> begin_reloads)
-    {
-        begin_reloads_ = std::move(begin_reloads);
-    }
     /// Ends the pauses of the managed cluster for good, also that of all names.
     void resume_managed();
     runtime::awaitable<> stop_monitoring();
@@ -91,7 +84,6 @@ private:
     std::set<std::string> paused_;  // as the administrator has named them
     std::set<paused_target> paused_targets_;
     std::set<std::string> disabled_;
-    std::function<void()> begin_reloads_;
     int deferral_count_ = 0;
     bool pauses_managed_ = true;
     bool is_stopped_ = false;

@@ -41,7 +41,8 @@ process::process(configuration first, startup_files files,
       tls_(runtime::load_tls_now(serving ? settings_ : with_watchdog_tls_only(*settings_))),
       reloader_(control_.get_executor(), std::move(files), settings_, login_,
                 std::bind_front(&process::install, this)),
-      signals_(control_, std::bind_front(&process::on_signal, this), signal_dialect_of(*settings_)),
+      signals_(control_, std::bind_front(&process::on_signal, this), signal_dialect_of(*settings_),
+               [this] { return proxy_ && proxy_->clusters().is_paused({}); }),
       tasks_(control_.get_executor()),
       admin_tasks_(control_.get_executor()),
       watchdog_report_(watchdog_report)
@@ -60,7 +61,6 @@ process::process(configuration first, startup_files files,
                                                      .watchdog = watchdog_.get(),
                                                      .watchdog_report = watchdog_report_},
                                      std::move(sockets), *serving);
-    proxy_->clusters().before_each_resume([this] { signals_.take_reload(); });
 }
 
 void process::join_watchdog(ha::watchdog_config config, bool is_witness)
@@ -96,7 +96,11 @@ void process::join_watchdog(ha::watchdog_config config, bool is_witness)
 
 void process::serve_console_by(proxy::console answer)
 {
-    if (proxy_) proxy_->serve_console_by(std::move(answer));
+    if (!proxy_) return;
+    proxy_->serve_console_by([this, answer = std::move(answer)](console_request asked) {
+        signals_.take_commands();
+        return answer(std::move(asked));
+    });
 }
 
 void process::run(const std::function<void()>& ready)

@@ -4,6 +4,7 @@
 
 #include <cerrno>
 #include <csignal>
+#include <set>
 #include <sys/signalfd.h>
 #include <system_error>
 #include <unistd.h>
@@ -12,18 +13,18 @@
 namespace pgtorii::core {
 namespace {
 
-sigset_t reload_signal_set()
+sigset_t command_signal_set()
 {
     sigset_t signals;
     ::sigemptyset(&signals);
-    ::sigaddset(&signals, SIGHUP);
+    for (const int each : {SIGHUP, SIGUSR1, SIGUSR2}) ::sigaddset(&signals, each);
     return signals;
 }
 
-int open_reload_signals()
+int open_command_signals()
 {
-    block_reload_signal();
-    const auto signals = reload_signal_set();
+    block_command_signals();
+    const auto signals = command_signal_set();
     const int opened = ::signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
     if (opened < 0) throw std::system_error{errno, std::generic_category(), "signalfd"};
     return opened;
@@ -53,50 +54,55 @@ void reset_inherited_signals()
     ::sigprocmask(SIG_SETMASK, &none, nullptr);
 }
 
-void block_reload_signal()
+void block_command_signals()
 {
-    const auto signals = reload_signal_set();
+    const auto signals = command_signal_set();
     ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
 }
 
 signal_watch::signal_watch(boost::asio::io_context& home, handler on_request,
-                           signal_dialect dialect)
+                           signal_dialect dialect, std::function<bool()> is_paused)
     : signals_(home, SIGTERM, SIGINT, SIGQUIT),
-      reloads_(home, open_reload_signals()),
+      commands_(home, open_command_signals()),
       on_request_(std::move(on_request)),
+      is_paused_(std::move(is_paused)),
       dialect_(dialect)
 {
-    signals_.add(SIGUSR1);
-    // Pgpool-II uses these inside; from outside they must not end the process.
-    std::signal(SIGUSR2, SIG_IGN);
     std::signal(SIGPIPE, SIG_IGN);
-    if (dialect == signal_dialect::pgbouncer) signals_.add(SIGUSR2);
     wait();
-    wait_for_reload();
+    wait_for_commands();
 }
 
-void signal_watch::take_reload()
+void signal_watch::take_commands()
 {
-    signalfd_siginfo taken{};
-    if (!is_stopped_ && ::read(reloads_.native_handle(), &taken, sizeof taken) > 0)
-        on_request_(request_of(SIGHUP, dialect_), SIGHUP);
+    std::set<int> pending;
+    for (signalfd_siginfo each{}; ::read(commands_.native_handle(), &each, sizeof each) > 0;)
+        pending.insert(static_cast<int>(each.ssi_signo));
+    // The kernel keeps no order. Of a pause and a resume, assume that both were meant to act.
+    const bool resumes_first = is_paused_();
+    for (const int number :
+         {SIGHUP, resumes_first ? SIGUSR2 : SIGUSR1, resumes_first ? SIGUSR1 : SIGUSR2}) {
+        const auto request = request_of(number, dialect_);
+        if (pending.contains(number) && request != signal_request::none && !is_stopped_)
+            on_request_(request, number);
+    }
 }
 
-void signal_watch::wait_for_reload()
+void signal_watch::wait_for_commands()
 {
-    reloads_.async_wait(boost::asio::posix::stream_descriptor::wait_read,
-                        [this](const boost::system::error_code& failure) {
-                            if (failure || is_stopped_) return;
-                            wait_for_reload();
-                            take_reload();
-                        });
+    commands_.async_wait(boost::asio::posix::stream_descriptor::wait_read,
+                         [this](const boost::system::error_code& failure) {
+                             if (failure || is_stopped_) return;
+                             wait_for_commands();
+                             take_commands();
+                         });
 }
 
 void signal_watch::stop()
 {
     is_stopped_ = true;
     signals_.cancel();
-    reloads_.cancel();
+    commands_.cancel();
 }
 
 void signal_watch::wait()

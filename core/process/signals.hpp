@@ -38,9 +38,9 @@ signal_request request_of(int signal_number, signal_dialect dialect = signal_dia
 /// For the beginning of main.
 void reset_inherited_signals();
 
-/// Blocks SIGHUP, which then stays pending until signal_watch reads it. Call it before any thread
-/// is started.
-void block_reload_signal();
+/// Blocks SIGHUP, SIGUSR1 and SIGUSR2, which then stay pending until signal_watch reads them. Call
+/// it before any thread is started.
+void block_command_signals();
 
 /// Catches the signals of signal_request, ignores SIGPIPE, and makes SIGUSR2 harmless. `on_request`
 /// runs on the context's thread, with the signal's number. Only one may exist.
@@ -48,21 +48,24 @@ class signal_watch {
 public:
     using handler = std::function<void(signal_request, int signal_number)>;
 
-    signal_watch(boost::asio::io_context& home, handler on_request,
-                 signal_dialect dialect = signal_dialect::pgpool);
-    /// Handles a SIGHUP that has been sent by now. A signal handler could not ensure that, because
-    /// it may run later, on any thread.
-    void take_reload();
+    signal_watch(
+        boost::asio::io_context& home, handler on_request,
+        signal_dialect dialect = signal_dialect::pgpool,
+        std::function<bool()> is_paused = [] { return false; });
+    /// Handles the SIGHUP, SIGUSR1 and SIGUSR2 that have been sent by now, so that no later command
+    /// overtakes them. A signal handler could not ensure that, because it may run on any thread.
+    void take_commands();
     /// No call comes after it. On the context's thread, or when that does not run.
     void stop();
 
 private:
     void wait();
-    void wait_for_reload();
+    void wait_for_commands();
 
     boost::asio::signal_set signals_;
-    boost::asio::posix::stream_descriptor reloads_;  // a signalfd
+    boost::asio::posix::stream_descriptor commands_;  // a signalfd
     handler on_request_;
+    std::function<bool()> is_paused_;
     signal_dialect dialect_;
     bool is_stopped_ = false;
 };

@@ -99,6 +99,19 @@ def test_a_resume_right_after_sighup_comes_after_the_reload(cluster):
         proxy.signal(signal.SIGINT)
 
 
+def test_a_console_command_does_not_overtake_a_signal(cluster):
+    with running(cluster) as proxy, proxy.client("pgbouncer") as console:
+        with (proxy.ini.parent / "users").open("a") as users:  # for a reload that takes a while
+            users.writelines(f'"user{number}" "secret"\n' for number in range(1000))
+        assert console.query("PAUSE").tags == ["PAUSE"]
+        for _ in range(5):
+            proxy.signal(signal.SIGHUP, "reload config files")
+            os.kill(proxy.process.pid, signal.SIGUSR2)
+            assert console.query("PAUSE").tags == ["PAUSE"]
+            assert ("paused", "yes") in console.query("SHOW STATE").rows
+        proxy.signal(signal.SIGINT)
+
+
 def test_a_shutdown_sends_no_request_to_a_paused_server(cluster):
     for which in (signal.SIGTERM, signal.SIGINT):
         with running(cluster) as proxy, proxy.client() as held, proxy.client() as later:
