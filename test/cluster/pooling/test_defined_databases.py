@@ -674,7 +674,7 @@ def test_a_reload_that_points_a_name_elsewhere_does_not_end_its_pause(cluster):
                 client.query("INSERT INTO t VALUES (0)")  # so that the next one needs no catalog lookup
                 console = Console(gate)
                 console.ask("PAUSE shop")
-                client.send(wire.query("INSERT INTO t VALUES (93)"))
+                client.send(wire.query("INSERT INTO t VALUES (95)"))
                 wait_for_waiting_clients(console, 1)
                 gate.reload(**numbered(*after))
                 assert "definition of the database has changed" in client.answer().error["D"]
@@ -686,7 +686,7 @@ def test_a_reload_that_points_a_name_elsewhere_does_not_end_its_pause(cluster):
         assert is_silent(client, 0.5)
         console.ask("RESUME web")
         assert client.answer().one == "1"
-    assert primary.one("SELECT count(*) FROM t WHERE i = 93", dbname="shop") == 0
+    assert primary.one("SELECT count(*) FROM t WHERE i = 95", dbname="shop") == 0
 
 
 def test_the_console_covers_a_transaction_on_the_servers_that_its_name_had_before_a_reload(cluster):
