@@ -53,7 +53,7 @@ task<bool> serve_request(session_state& session, request_framing framing)
 bool outlasts_shutdown(const session_state& session)
 {
     return session.client.worker.services.is_stopping &&
-           session.client.settings->is_from_pgbouncer_ini &&
+           session.client.worker.settings->is_from_pgbouncer_ini &&
            session.client.mode == config::pool_mode::session &&
            !session.checkout.connections.empty();
 }
