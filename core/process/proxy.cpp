@@ -193,7 +193,10 @@ void proxy::begin_shutdown()
     clusters_->resume_managed();
     services_.is_stopping = true;
     on_each_worker([](worker_context& home) {
-        home.for_each_session([](hosted_session& each) { each.on_view_changed(); });
+        // A session has no cluster, and so no view, before its startup message.
+        for (const auto& context : home.clusters)
+            home.for_each_session_in(*context,
+                                     [](hosted_session& each) { each.on_view_changed(); });
     });
 }
 
