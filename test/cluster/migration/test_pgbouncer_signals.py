@@ -112,6 +112,14 @@ def test_a_console_command_does_not_overtake_a_signal(cluster):
         proxy.signal(signal.SIGINT)
 
 
+def test_a_shutdown_serves_a_client_that_has_not_sent_its_startup_message(cluster):
+    with running(cluster) as proxy, wire.Wire(proxy.port) as late:
+        proxy.client().close()  # by now, the other connection has been accepted
+        proxy.signal(signal.SIGTERM)
+        assert late.log_in(user="postgres", database="shop").query("SELECT 1").one == "1"
+        late.close()
+
+
 def test_a_shutdown_sends_no_request_to_a_paused_server(cluster):
     for which in (signal.SIGTERM, signal.SIGINT):
         with running(cluster) as proxy, proxy.client() as held, proxy.client() as later:
