@@ -114,9 +114,12 @@ def test_a_console_command_does_not_overtake_a_signal(cluster):
 
 def test_a_shutdown_serves_a_client_that_has_not_sent_its_startup_message(cluster):
     with running(cluster) as proxy, wire.Wire(proxy.port) as late:
-        proxy.client().close()  # by now, the other connection has been accepted
+        startup = wire.start_up(user="postgres", database="shop")
+        late.send(startup[:2])  # tcp_defer_accept hides a connection without any byte
+        harness.wait_until_read(late.socket)
         proxy.signal(signal.SIGTERM)
-        assert late.log_in(user="postgres", database="shop").query("SELECT 1").one == "1"
+        assert late.send(startup[2:]).answer().kinds.endswith("Z")
+        assert late.query("SELECT 1").one == "1"
         late.close()
 
 
