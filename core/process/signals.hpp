@@ -1,9 +1,9 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
+#include "core/process/signal_queue.hpp"
 
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/signal_set.hpp>
 
 #include <cstdint>
@@ -38,10 +38,6 @@ signal_request request_of(int signal_number, signal_dialect dialect = signal_dia
 /// For the beginning of main.
 void reset_inherited_signals();
 
-/// Blocks SIGHUP, SIGUSR1 and SIGUSR2, which then stay pending until signal_watch reads them. Call
-/// it before any thread is started.
-void block_command_signals();
-
 /// Catches the signals of signal_request, ignores SIGPIPE, and makes SIGUSR2 harmless. `on_request`
 /// runs on the context's thread, with the signal's number. Only one may exist.
 class signal_watch {
@@ -60,14 +56,13 @@ public:
 
 private:
     void wait();
-    void wait_for_commands();
 
     boost::asio::signal_set signals_;
-    boost::asio::posix::stream_descriptor commands_;  // a signalfd
     handler on_request_;
     std::function<bool()> is_paused_;
     signal_dialect dialect_;
     bool is_stopped_ = false;
+    signal_queue commands_;
 };
 
 }  // namespace pgtorii::core

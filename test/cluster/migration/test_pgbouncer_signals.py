@@ -3,6 +3,7 @@
 import contextlib
 import os
 import signal
+from pathlib import Path
 
 import harness
 import wire
@@ -28,6 +29,12 @@ class Proxy:
 
     def client(self, database: str = "shop") -> wire.Wire:
         return wire.Wire(self.port).log_in(user="postgres", database=database)
+
+    def deliver(self, which: signal.Signals) -> None:
+        """Returns when the process has received the signal, which it may act on later."""
+        status = Path(f"/proc/{self.process.pid}/status")
+        os.kill(self.process.pid, which)
+        harness.wait_until(lambda: "ShdPnd:\t0000000000000000" in status.read_text(), f"{which.name} is received")
 
     def signal(self, which: signal.Signals, logged: str = "shutting down by signal") -> None:
         mark = self.log.mark()
@@ -109,6 +116,22 @@ def test_a_console_command_does_not_overtake_a_signal(cluster):
             os.kill(proxy.process.pid, signal.SIGUSR2)
             assert console.query("PAUSE").tags == ["PAUSE"]
             assert ("paused", "yes") in console.query("SHOW STATE").rows
+        proxy.signal(signal.SIGINT)
+
+
+def test_signals_during_a_reload_keep_their_order(cluster):
+    pause, resume = signal.SIGUSR1, signal.SIGUSR2
+    with running(cluster) as proxy, proxy.client("pgbouncer") as console:
+        # The reload waits until the test writes this file.
+        included = proxy.ini.parent / "included.ini"
+        os.mkfifo(included, 0o666)
+        proxy.ini.write_text(proxy.ini.read_text() + f"%include {included}\n")
+        for order in ((resume, pause), (resume, pause, resume), (pause, resume, pause), (pause, resume)):
+            os.kill(proxy.process.pid, signal.SIGHUP)
+            with included.open("w"):
+                for each in order:
+                    proxy.deliver(each)
+            assert ("paused", "yes" if order[-1] == pause else "no") in console.query("SHOW STATE").rows, order
         proxy.signal(signal.SIGINT)
 
 

@@ -120,7 +120,8 @@ TEST_CASE("Signals have Pgpool-II's meaning")
                              }};
     for (const int harmless : {SIGUSR2, SIGPIPE}) ::raise(harmless);
     for (const int number : {SIGHUP, SIGHUP, SIGUSR1, SIGTERM}) {
-        ::raise(number);
+        ::raise(number);  // only this thread can read it
+        watch.take_commands();
         home.poll();
     }
     // Nothing is left that the context would wait for.
