@@ -143,6 +143,8 @@ class Gate:
         if self._measures_heap:
             (self.directory / "heap").unlink(missing_ok=True)
             environment |= {"LD_PRELOAD": str(self.heap_meter), "PGTORII_HEAP_METER": str(self.directory / "heap")}
+            # The meter would count the free blocks in the threads' caches as used.
+            environment["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
         if self._preloads:
             environment["LD_PRELOAD"] = str(self._preloads)
             # To give memory back, a sanitizer's malloc reads the clock, and a preloaded clock calls malloc.

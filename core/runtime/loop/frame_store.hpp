@@ -32,6 +32,14 @@ public:
         free_list->first = ::new (frame) free_frame{free_list->first};
         ++free_list->count;
     }
+    /// Frees the frames that this thread has cached.
+    static void clear() noexcept
+    {
+        for (std::size_t size = step; size <= kept_bytes_max; size += step) {
+            const auto* const cached = free_list_for(size);
+            while (cached && cached->first) ::operator delete(take(size));
+        }
+    }
 
 private:
     struct free_frame {

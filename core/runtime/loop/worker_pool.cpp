@@ -1,5 +1,6 @@
 #include "core/runtime/loop/worker_pool.hpp"
 
+#include "core/runtime/loop/frame_store.hpp"
 #include "core/runtime/loop/worker_count.hpp"
 
 #include <boost/asio/executor_work_guard.hpp>
@@ -118,6 +119,7 @@ void worker_pool::move(int thread, const worker_move& order)
             begin_sample(there);
         });
     }
+    if (thread_at(thread).workers.empty()) frame_store::clear();
 }
 
 }  // namespace pgtorii::runtime
