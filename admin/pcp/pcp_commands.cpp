@@ -202,7 +202,7 @@ awaitable<outcome> execute_pcp_command(core::operations& proxy, const pcp_reques
                                        std::string& out)
 {
     auto* const cluster = proxy.cluster();
-    if (!cluster && std::string_view{"CDdKOSUui"}.find(command.letter) != std::string_view::npos)
+    if (!cluster && std::string_view{"CDdKOSUuiq"}.find(command.letter) != std::string_view::npos)
         co_return core::witness_refusal();
     switch (command.letter) {
     case 'N':
@@ -226,6 +226,12 @@ awaitable<outcome> execute_pcp_command(core::operations& proxy, const pcp_reques
     case 'K': co_return acknowledge(out, 'k', cluster->serve_alone());
     case 'S': co_return acknowledge(out, 's', co_await cluster->adopt_slot(command.number));
     case 'i': add_node_standing(out, *cluster, command.number); co_return std::nullopt;
+    case 'q': {
+        // A refusal is the usual answer, so it is not logged as an error.
+        const auto refused = co_await cluster->permit_restart(command.number);
+        protocol::add_pcp_packet(out, 'q', {"CommandComplete", refused ? "0" : "1"});
+        co_return std::nullopt;
+    }
     case 'U':
     case 'u':
         co_return acknowledge(out, 'u',

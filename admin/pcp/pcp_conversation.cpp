@@ -36,6 +36,7 @@ constexpr command_form command_forms[] = {
     {'t', argument::letter},    {'U', argument::none},      {'u', argument::none},
     {'V', argument::letter},    {'W', argument::number},    {'Y', argument::none},
     {'Z', argument::letter},    {'h', argument::setting},   {'i', argument::number},
+    {'q', argument::number},
 };
 
 /// Accepts only a valid number. Pgpool-II reads any other text as 0, and would detach node 0.

@@ -24,6 +24,7 @@ runtime::awaitable<ha::outcome> serve_rejoin_user(core::operations& proxy,
     case 'I':  // list the nodes (pcp_node_info)
     case 'Y':  // the failover history
     case 'i':  // whether a node is detached or stalled
+    case 'q':  // whether the crashed primary may be restarted
     case 'S':  // record a standby's replication slot
         co_return co_await execute_pcp_command(proxy, command, out);
     case 'B':

@@ -130,6 +130,7 @@ public:
     runtime::awaitable<ha::outcome> set_failover_paused(bool is_paused) override;
     ha::outcome serve_alone() override;
     runtime::awaitable<ha::outcome> adopt_slot(int node) override;
+    runtime::awaitable<ha::outcome> permit_restart(int node) override;
     runtime::awaitable<ha::outcome> recover(int node) override;
     const paused_databases& paused() const override { return pools_.paused(); }
     void signal_session(std::uint32_t pid, session_signal what) override;

@@ -163,6 +163,11 @@ awaitable<ha::outcome> cluster::adopt_slot(int node)
     co_return co_await decide({.what = ha::proposal::kind::adopt_slot, .node = node});
 }
 
+awaitable<ha::outcome> cluster::permit_restart(int node)
+{
+    return failover_->request({.what = ha::admin_request::kind::restart_primary, .node = node});
+}
+
 awaitable<ha::outcome> cluster::decide(ha::proposal wanted)
 {
     if (!process_.watchdog) co_return co_await decide_here(wanted);

@@ -108,6 +108,9 @@ public:
     virtual ha::outcome serve_alone() = 0;
     /// Records that pgtorii rejoin has created this standby's replication slot on the primary.
     virtual runtime::awaitable<ha::outcome> adopt_slot(int node) = 0;
+    /// Records that the crashed primary is restarted instead of being replaced. In a watchdog, only
+    /// the leader can permit that.
+    virtual runtime::awaitable<ha::outcome> permit_restart(int node) = 0;
     /// Rebuilds a node that is down as a copy of the primary, which may take hours. The recovery
     /// continues if the awaiting task is cancelled.
     virtual runtime::awaitable<ha::outcome> recover(int node) = 0;

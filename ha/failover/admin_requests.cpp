@@ -27,6 +27,8 @@ bool admin_requests::process_request(const admin_request& request, clock::time_p
         result.emplace(not_promotable(fmt::format("node id {} is not valid", request.node)));
     } else if (request.what == admin_request::kind::adopt_slot) {
         result.emplace(slots_.adopt_slot(request.node));
+    } else if (request.what == admin_request::kind::restart_primary) {
+        result.emplace(plan_.permit_restart(request.node));
     } else if (request.what == admin_request::kind::detach) {
         nodes_.detach(request.node);
         result.emplace();

@@ -192,6 +192,8 @@ std::string failover_steps::reason_to_wait(int node)
 {
     if (!rules().promotes()) return "pgtorii is not configured to promote a standby.";
     if (record_.is_paused) return "Automatic failover is paused.";
+    if (record_.plan.awaits_old_primary)
+        return fmt::format("Node {} is being restarted.", record_.primary);
     if (!may_replace_primary())
         return fmt::format("Node {} has not failed. {}", record_.primary,
                            cause_of(condition(), *primary()));

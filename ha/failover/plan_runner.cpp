@@ -72,6 +72,7 @@ void plan_runner::note_seal(int node, const order_result& result)
 
 void plan_runner::update()
 {
+    expire_restart();
     while (advance()) {
     }
     if (record_.plan.is_restarting() || !primary() || !primary()->is_writable()) return;

@@ -72,6 +72,8 @@ public:
         /// The sealed standbys whose restore_command must be guarded before the promotion.
         std::set<int> archive_readers{};
         std::string promotion_failure{};  ///< The last promotion error in this plan.
+        /// When change_plan::awaits_old_primary was set, if this machine has set it.
+        std::optional<clock::time_point> restart_permitted_at{};
     };
 
     plan_runner(const machine_part& step, part_state& saved, primary_tracking& tracking,
@@ -104,6 +106,8 @@ public:
     /// named.
     void name_candidate(const admin_request& request);
     void send_answers();
+    /// Lets the supervisor of the crashed primary start it again. See primary_restart.cpp.
+    outcome permit_restart(int node);
 
 protected:
     /// A script or a promotion that takes longer is shown as blocked.
@@ -140,6 +144,8 @@ protected:
 private:
     void note_seal(int node, const order_result& result);
     bool advance();
+    std::string restart_obstacle(int node);
+    void expire_restart();
     cluster_evidence evidence_for_step() const;
     void report_loss(const server_evidence& successor);  // loss_report.cpp
     wal_loss assess_loss(const server_evidence& successor);

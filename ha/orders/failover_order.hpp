@@ -102,7 +102,15 @@ struct order_result {
 
 /// An administrator's command.
 struct admin_request {
-    enum class kind : std::uint8_t { detach, attach, promote, pause, resume, adopt_slot };
+    enum class kind : std::uint8_t {
+        detach,
+        attach,
+        promote,
+        pause,
+        resume,
+        adopt_slot,
+        restart_primary
+    };
     kind what;
     int node = -1;
     std::chrono::milliseconds drain_timeout{};  ///< `promote`: how long open transactions may take.

@@ -107,6 +107,8 @@ struct change_plan {
     /// synchronous_mode has set synchronous_standby_names on the candidate, or has given up.
     bool is_prepared = false;
     std::string standby_names{};  ///< That setting, if it applies from the first commit on.
+    /// Failover: the old primary is being restarted, so no standby is promoted automatically.
+    bool awaits_old_primary = false;
 
     bool is_active() const { return step != plan_step::none; }
     /// Returns true if new transactions must wait.

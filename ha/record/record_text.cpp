@@ -66,7 +66,8 @@ auto fields_of(const change_plan&)
                       pair{"restarts", &T::restarts},
                       pair{"end", &T::end_lsn},
                       pair{"prepared", &T::is_prepared},
-                      pair{"standby_names", &T::standby_names}};
+                      pair{"standby_names", &T::standby_names},
+                      pair{"awaits_primary", &T::awaits_old_primary}};
 }
 
 auto fields_of(const moved_standby&)

@@ -116,6 +116,10 @@ max_pool = 1
     }
     ha::outcome serve_alone() override { return std::nullopt; }
     runtime::awaitable<ha::outcome> adopt_slot(int /*node*/) override { co_return std::nullopt; }
+    runtime::awaitable<ha::outcome> permit_restart(int /*node*/) override
+    {
+        co_return std::nullopt;
+    }
     const core::paused_databases& paused() const override { return paused_; }
     void signal_session(std::uint32_t /*pid*/, core::session_signal /*what*/) override {}
     std::vector<core::pool_load> pool_loads() const override { return {}; }

@@ -61,6 +61,39 @@ TEST_CASE_METHOD(synchronous_world,
     CHECK(is_failover_paused(record().events) == record().is_paused);
 }
 
+TEST_CASE_METHOD(synchronous_world, "Maintenance: the restart of a crashed primary excludes a failover")
+{
+    const auto may_restart = [this](int node) {
+        ask(admin_request::kind::restart_primary, node);
+        run_for(100ms);
+        return has_succeeded();
+    };
+    start();
+    CHECK_FALSE(may_restart(0));
+    fail_with_node_1_behind();
+    db[2].runs = false;
+    run_for(10s);
+    CHECK_FALSE(may_restart(1));
+    SECTION("not during a pause, nor after a detach")
+    {
+        ask(GENERATE(admin_request::kind::pause, admin_request::kind::detach), 0);
+        run_for(1s);
+        CHECK_FALSE(may_restart(0));
+        return;
+    }
+    REQUIRE(may_restart(0));
+    CHECK_FALSE(may_restart(0));
+    if (GENERATE(false, true)) start();
+    db.start(2);
+    run_for(50s);
+    REQUIRE(orders.find("promote") == std::string::npos);
+    const bool comes_back = GENERATE(false, true);
+    if (comes_back) db.start(0);
+    run_for(20s);
+    CHECK(view().primary == (comes_back ? 0 : 2));
+    CHECK_FALSE(may_restart(0));
+}
+
 TEST_CASE_METHOD(synchronous_world, "Maintenance: backend_failover_priority never loses a commit")
 {
     int primary = 2;
