@@ -12,6 +12,7 @@
 #include "admin/commands/control_commands.hpp"
 #include "admin/init/init_subcommand.hpp"
 #include "admin/manual.hpp"
+#include "admin/parameters/parameter_keeper.hpp"
 #include "admin/pcp/pcp_server.hpp"
 #include "admin/program_by_name.hpp"
 #include "admin/rejoin/rejoin_subcommand.hpp"
@@ -177,11 +178,13 @@ int serve(const core::command_line& call)
     pgtorii::admin::pcp_server pcp{*process, call.pcp_file.string(), supervisors};
     pgtorii::admin::web_server web{*process, call, supervisors};
     pgtorii::admin::console console{*process};
+    pgtorii::admin::parameters::parameter_keeper parameters{*process};
     process->serve_console_by(std::bind_front(&pgtorii::admin::console::answer, &console));
     process->run([&] {
         if (serving) console.start();
         pcp.start();
         web.start();
+        parameters.start();
         tell_start(*values, detached);
     });
     // A thread that hangs there for a client that has gone must not hold up the end of the process.

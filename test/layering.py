@@ -21,7 +21,7 @@ SESSION = [*stack("core/session", "request worker parts startup read analyze rou
                                   "checkout local send relay finish"), "core/session"]
 CORE = [*stack("core", "settings prepared commit statistics login links peers notify catalog cache"), *SESSION,
         *stack("core", "cluster options listen reload handover process"), "core"]
-ADMIN = [*stack("admin", "server show problems metrics pcp rest control cli commands "
+ADMIN = [*stack("admin", "server show problems metrics pcp rest control cli parameters commands "
                          "pcp_client route check init rejoin"),
          "admin"]
 ROUTING = stack("routing", "sql catalog effects rules")

@@ -1,16 +1,21 @@
 #include "admin/commands/control_commands.hpp"
 
 #include "admin/cli/arguments.hpp"
+#include "admin/cli/blocking.hpp"
 #include "admin/commands/control_options.hpp"
 #include "admin/commands/control_output.hpp"
+#include "admin/commands/parameter_command.hpp"
+#include "admin/commands/rolling_restart.hpp"
 #include "admin/control/control_client.hpp"
 #include "config/text/text.hpp"
 
 #include <boost/json/serialize.hpp>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
+#include <csignal>
 #include <ostream>
 #include <thread>
 
@@ -150,23 +155,79 @@ report hand_over(control_client& process, const options&)
                                  : fmt::format("The watchdog leader is node {}.\n", leader)};
 }
 
+runtime::awaitable<report> set_parameter(const running_site& site, const options& opts)
+{
+    parameter_command command{site};
+    const auto values = parse_assignments(opts.assignments, !opts.forgets);
+    if (!values.empty())
+        co_await (opts.forgets ? command.forget(values) : command.set(values, !opts.skips_restart));
+    const auto listed = co_await command.list();
+    co_return report{json::object{{"parameters", listed}}, parameters_text(listed)};
+}
+
+runtime::awaitable<report> restart_servers(const running_site& site, const options& opts)
+{
+    rolling_restart restart{site};
+    const auto stages = co_await restart.run(opts.is_dry_run);
+    co_return report{json::object{{"done", !opts.is_dry_run},
+                                  {"stages", json::array(stages.begin(), stages.end())}},
+                     opts.is_dry_run
+                         ? fmt::format("{}\n", fmt::join(stages, "\n"))
+                         : fmt::format("All servers have been restarted. The primary is {}.\n",
+                                       site.label(site.primary()))};
+}
+
+using site_procedure = runtime::awaitable<report> (*)(const running_site&, const options&);
+
+/// Keeps `site` alive during the procedure.
+runtime::awaitable<report> with_site(site_procedure procedure, options opts, running_site site)
+{
+    co_return co_await procedure(site, opts);
+}
+
+/// Runs a command of several steps, which reports its progress on the terminal.
+report run_procedure(site_procedure procedure, const options& opts,
+                     const std::filesystem::path& file, std::ostream& terminal)
+{
+    // The end of an ssh session must not leave a server detached, or failover paused.
+    for (const int each : {SIGHUP, SIGPIPE}) static_cast<void>(std::signal(each, SIG_IGN));
+    return run_blocking<report>([&](runtime::executor home) {
+        return with_site(procedure, opts, running_site{std::move(home), file, terminal});
+    });
+}
+
 struct command_row {
     std::string_view name;  ///< The subcommand, as listed in usage_forms().
     report (*run)(control_client&, const options&);
+    site_procedure procedure = nullptr;  ///< Used if `run` is null.
 };
 
 constexpr command_row commands[] = {
-    {"status", &show_status}, {"history", &show_history}, {"switchover", &switch_primary},
-    {"attach", &attach},      {"detach", &detach},        {"pause", &pause},
-    {"resume", &resume},      {"handover", &hand_over},
+    {"status", &show_status},
+    {"history", &show_history},
+    {"switchover", &switch_primary},
+    {"attach", &attach},
+    {"detach", &detach},
+    {"pause", &pause},
+    {"resume", &resume},
+    {"handover", &hand_over},
+    {"set-parameter", nullptr, &set_parameter},
+    {"restart-servers", nullptr, &restart_servers},
 };
 
-report execute(const options& opts, const std::filesystem::path& default_file)
+report execute(const options& opts, const std::filesystem::path& default_file,
+               std::ostream& terminal)
 {
     try {
-        control_client process{opts.config_file.empty() ? default_file
-                                                        : absolute(opts.config_file)};
-        return std::ranges::find(commands, opts.command, &command_row::name)->run(process, opts);
+        const auto file = opts.config_file.empty() ? default_file : absolute(opts.config_file);
+        control_client process{file};
+        const auto& row = *std::ranges::find(commands, opts.command, &command_row::name);
+        return row.run ? row.run(process, opts)
+                       : run_procedure(row.procedure, opts, file, terminal);
+    } catch (const parameters::parameter_error& error) {
+        return {.body =
+                    json::object{{"error", config::printable(error.what())}, {"hint", error.hint}},
+                .code = exit_failure};
     } catch (const refused& refusal) {
         return {.body = refusal.body, .code = exit_failure};
     } catch (const bad_usage& error) {
@@ -195,7 +256,7 @@ int run(const core::command_line& call, std::ostream& out, std::ostream& termina
         out << help_text(opts.command);
         return exit_success;
     }
-    const auto result = execute(opts, call.config_file);
+    const auto result = execute(opts, call.config_file, terminal);
     out << (opts.wants_json ? json::serialize(result.body) + "\n" : result.text) << std::flush;
     if (!opts.wants_json && !field(result.body, "error").is_null())
         terminal << error_text(result.body);

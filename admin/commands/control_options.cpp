@@ -31,6 +31,11 @@ constexpr flag_row flags[] = {
     {"detach", "gracefully", &options::is_graceful, "wait until no session uses the server"},
     {"detach", "force", &options::is_forced,
      "allow detaching the primary, which starts a failover"},
+    {"set-parameter", "no-restart", &options::skips_restart,
+     "do not restart a standby to try the values"},
+    {"set-parameter", "forget", &options::forgets,
+     "stop managing these parameters; the servers keep their values"},
+    {"restart-servers", "dry-run", &options::is_dry_run, "show the order of the restarts only"},
     {"", "json", &options::wants_json, "print JSON"},
     {"", "help", &options::wants_help, "show this help"},
 };
@@ -56,6 +61,11 @@ std::string help_of_flags(std::string_view command)
 void take_operands(options& opts, const std::vector<std::string>& operands)
 {
     const auto form = std::ranges::find(usage_forms(), opts.command, &usage_form::verb);
+    if (form->rest.contains("PARAMETER")) {
+        if (operands.empty() && opts.forgets) throw bad_usage{"no parameter specified"};
+        opts.assignments = operands;
+        return;
+    }
     const std::size_t count_max = !form->rest.contains("NAME") ? 0 : 1;
     if (operands.size() > count_max) {
         throw bad_usage{fmt::format("too many command-line arguments (first is {})",

@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace pgtorii::admin::control {
 
@@ -26,6 +27,9 @@ struct options {
     bool terminates = false;  ///< --terminate: terminate the sessions that block a switchover.
     bool is_dry_run = false;
     bool is_forced = false;
+    bool forgets = false;
+    bool skips_restart = false;
+    std::vector<std::string> assignments{};  ///< The operands of set-parameter.
 };
 
 /// Parses `arguments`, which begin with the subcommand. Throws bad_usage.

@@ -168,6 +168,7 @@ public:
         set("auto_promote", "on");
         set("synchronous_mode", setup_.opts.is_synchronous ? "on" : "off",
             "if on, commits wait for a standby, and a failover loses none");
+        set("synchronize_parameters", "on", "allows pgtorii set-parameter");
         if (!setup_.enables_rejoin()) return;
         set("pcp_listen_addresses", "*", "pgtorii rejoin asks for the primary here");
         set("pcp_rejoin_user", rejoin_pcp_user);

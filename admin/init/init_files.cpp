@@ -121,7 +121,9 @@ private:
             add(check::rejoin_pgpass_name,
                 fmt::format("*:*:*:{}:{}\n", setup_.rejoin_role(), rejoin_password_.view()), owner);
         }
-        add("install", install_script(setup_, host, std::span{files_}.subspan(first)), script);
+        add("install",
+            install_script(installation_of(setup_, host), std::span{files_}.subspan(first)),
+            script);
         for (auto& each : std::span{files_}.subspan(first)) each.name.insert(0, host.name + "/");
     }
 

@@ -17,6 +17,7 @@ const char* const help =
 
 Usage:
   pgtorii init [OPTION]... CONNINFO
+  pgtorii init [-D DIR] --add-host=HOST
 
 CONNINFO is a libpq connection string, such as "host=db1 user=postgres" or postgresql://postgres@db1. The password
 is taken from it, from PGPASSWORD or from ~/.pgpass, or else prompted for; it is not stored. Service files and
@@ -38,6 +39,7 @@ High availability:
       --interface=NAME,...     its interface, on all hosts or on each (default: as on this host)
       --synchronous            automatic failover that loses no commit; commits wait for a standby
       --detection-time=SECS    time to detect a lost host, 4 to 600 (default: 10, or 6 with --hosts)
+      --add-host=HOST          write the directory of a new or rebuilt host, from the files installed on this one
 
 The SQL is written to standard output and to setup.sql. Existing files, roles and schemas are never changed.
 )";
@@ -53,6 +55,7 @@ enum long_option : int {
     option_synchronous,
     option_detection_time,
     option_causal_reads,
+    option_add_host,
 };
 
 const option init_options[] = {
@@ -67,6 +70,7 @@ const option init_options[] = {
     {"synchronous", no_argument, nullptr, option_synchronous},
     {"detection-time", required_argument, nullptr, option_detection_time},
     {"causal-reads", required_argument, nullptr, option_causal_reads},
+    {"add-host", required_argument, nullptr, option_add_host},
     {"help", no_argument, nullptr, 'h'},
     {nullptr, 0, nullptr, 0},
 };
@@ -134,9 +138,12 @@ request read_request(std::span<const std::string> arguments)
     request opts;
     std::optional<std::string> listen_list;
     std::optional<std::chrono::seconds> detection_time;
+    std::vector<std::string> added_hosts;
+    bool has_cluster_option = false;
     const auto rest = read_options(
         arguments, ":D:l:p:h", init_options,
         [&](int found, const std::string& argument) {
+            has_cluster_option = has_cluster_option || (found != 'D' && found != option_add_host);
             switch (found) {
             case 'D': opts.directory = argument; break;
             case 'l': listen_list = argument; break;
@@ -149,6 +156,7 @@ request read_request(std::span<const std::string> arguments)
             case option_synchronous: opts.is_synchronous = true; break;
             case option_detection_time: detection_time = parse_detection_time(argument); break;
             case option_causal_reads: opts.causal_reads = parse_causal_reads(argument); break;
+            case option_add_host: append_names(added_hosts, argument, "--add-host"); break;
             default: opts.wants_help = true; break;
             }
         },
@@ -158,13 +166,18 @@ request read_request(std::span<const std::string> arguments)
                                       : "unrecognized option: see --help"};
         });
     if (opts.wants_help) return opts;
-    if (rest.size() != 1)
+    if (!added_hosts.empty() && (added_hosts.size() > 1 || has_cluster_option || !rest.empty()))
+        throw failure{"--add-host takes one host, and no other argument than --directory"};
+    if (added_hosts.empty() && rest.size() != 1)
         throw failure{
             "expected one connection string, in quotes: pgtorii init \"host=db1 user=postgres\""};
     if (opts.port != 0 && (opts.port < 1024 || opts.port > 65535))
         throw failure{"--port must be a number between 1024 and 65535"};
     if (opts.directory.empty()) throw failure{"--directory must not be empty"};
-    opts.conninfo = rest.front();
+    if (added_hosts.empty())
+        opts.conninfo = rest.front();
+    else
+        opts.added_host = added_hosts.front();
     opts.directory = (absolute(opts.directory) / "").lexically_normal().parent_path();
     opts.listen_addresses = listen_list.value_or(opts.is_multi_host() ? "*" : "localhost");
     opts.detection_time =

@@ -24,6 +24,7 @@ struct request {
     std::vector<std::string> hosts;       ///< The watchdog nodes. Empty for a single instance.
     std::string virtual_ip;               ///< An address or a name, with an optional "/BITS".
     std::vector<std::string> interfaces;  ///< None, or one for each host.
+    std::string added_host;               ///< --add-host
     std::chrono::seconds detection_time{0};
     /// --causal-reads, or nullopt if it is not given.
     std::optional<config::causality> causal_reads;

@@ -99,6 +99,21 @@ WatchdogSignal=SIGKILL
 END
 )";
 
+constexpr std::string_view rebuild_options_script =
+    R"(# Options after the unit, such as --discard-data or --copy-command, are for pgtorii rejoin --rebuild.
+case ${1:--} in -*) set -- '' "$@" ;; esac
+)";
+
+/// The dry run keeps a server with data from being stopped.
+constexpr std::string_view rebuild_script = R"(
+shift
+systemctl daemon-reload
+if systemctl is-active --quiet "$unit"; then {etc}/rejoin --rebuild --dry-run "$@" >/dev/null; fi
+systemctl stop pgtorii-rejoin "$unit"
+{etc}/rejoin --rebuild "$@"
+systemctl enable --now "$unit"
+)";
+
 constexpr std::string_view start_services = R"(
 systemctl daemon-reload
 systemctl enable {0}
@@ -108,11 +123,7 @@ systemctl restart {0}
 /// Returns a shell word for the name of the server's systemd unit.
 std::string systemd_unit_of(const found_server& server)
 {
-    const std::filesystem::path directory = server.config_directory;
-    const auto version = directory.parent_path();
-    const auto instance = version.filename().string() + "-" + directory.filename().string();
-    if (version.parent_path() == "/etc/postgresql" && is_plain_name(instance))
-        return "postgresql@" + instance;
+    if (auto unit = debian_unit_of(server.config_directory); !unit.empty()) return unit;
     return fmt::format(unit_from_process,
                        ha::shell_word(server.data_directory + "/postmaster.pid"));
 }
@@ -170,32 +181,57 @@ std::string rejoin_script(const plan& setup, std::size_t node)
         fmt::arg("conninfo", ha::shell_word(rejoin_conninfo(setup))));
 }
 
-std::string install_script(const plan& setup, const site_host& host,
-                           std::span<const new_file> files)
+std::string debian_unit_of(const std::filesystem::path& config_directory)
+{
+    const auto version = config_directory.parent_path();
+    const auto instance = version.filename().string() + "-" + config_directory.filename().string();
+    return version.parent_path() == "/etc/postgresql" && is_plain_name(instance)
+               ? "postgresql@" + instance
+               : "";
+}
+
+host_installation installation_of(const plan& setup, const site_host& host)
+{
+    host_installation what{.host = host.name,
+                           .runs_pgtorii = host.watchdog_id.has_value(),
+                           .interface = host.interface};
+    if (setup.enables_rejoin(host))
+        what.unit = systemd_unit_of(setup.cluster.servers[host.servers.front()]);
+    for (const auto* const name : {copied_ca_name, copied_crl_name}) {
+        if (auto original = linkable_original(setup, name); !original.empty())
+            what.originals[name] = std::move(original);
+    }
+    return what;
+}
+
+std::string install_script(const host_installation& what, std::span<const new_file> files)
 {
     const auto etc = [] { return fmt::arg("etc", core::own_directory); };
-    auto text = fmt::format(install_head, etc(), fmt::arg("host", host.name));
-    if (!host.interface.empty()) text += fmt::format(interface_check_script, host.interface);
-    if (setup.enables_rejoin(host))
-        text += fmt::format(systemd_unit_check_script,
-                            systemd_unit_of(setup.cluster.servers[host.servers.front()]));
+    auto text = fmt::format(install_head, etc(), fmt::arg("host", what.host));
+    if (!what.interface.empty()) text += fmt::format(interface_check_script, what.interface);
+    if (what.copies_data) text += rebuild_options_script;
+    if (!what.unit.empty()) text += fmt::format(systemd_unit_check_script, what.unit);
     text += fmt::format("\nmkdir -p {}\n", core::own_directory);
     for (const auto& each : files) {
-        const auto original = linkable_original(setup, each.name);
-        text += original.empty()
+        const auto original = what.originals.find(each.name);
+        text += original == what.originals.end()
                     ? fmt::format("put {} {}\n", install_options(each.access), each.name)
                     : fmt::format(link_or_copy_script, etc(), fmt::arg("name", each.name),
-                                  fmt::arg("original", ha::shell_word(original)));
+                                  fmt::arg("original", ha::shell_word(original->second)));
     }
     std::vector<std::string_view> services;
-    if (host.watchdog_id) {
+    if (what.runs_pgtorii) {
         text += watchdog_unit;
         services.emplace_back("pgtorii");
     }
-    if (setup.enables_rejoin(host)) {
-        text += fmt::format(rejoin_units, etc());
-        services.emplace_back("pgtorii-rejoin");
+    if (!what.unit.empty()) text += fmt::format(rejoin_units, etc());
+    if (what.copies_data) {
+        // pgtorii votes during the copy, which can take hours.
+        if (what.runs_pgtorii) text += fmt::format(start_services, "pgtorii");
+        text += fmt::format(rebuild_script, etc());
+        services.clear();
     }
+    if (!what.unit.empty()) services.emplace_back("pgtorii-rejoin");
     return text + fmt::format(start_services, fmt::join(services, " "));
 }
 

@@ -110,6 +110,17 @@ void place_virtual_ip(site_layout& site, const request& opts)
 
 }  // namespace
 
+bool is_same_host(const std::string& first, const std::string& second)
+{
+    if (first == second) return true;
+    try {
+        const auto addresses = resolve_host(first);
+        return std::ranges::find_first_of(addresses, resolve_host(second)) != addresses.end();
+    } catch (const failure&) {
+        return false;
+    }
+}
+
 site_layout lay_out_site(const request& opts, const survey& cluster)
 {
     site_layout site;

@@ -26,6 +26,9 @@ struct site_layout {
     std::vector<std::string> client_names;
 };
 
+/// Returns true if the names are equal, or resolve to a common address.
+bool is_same_host(const std::string& first, const std::string& second);
+
 /// Resolves the host names, and finds the interface for the virtual IP. Throws `failure`.
 site_layout lay_out_site(const request& opts, const survey& cluster);
 

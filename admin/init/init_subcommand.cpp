@@ -2,6 +2,7 @@
 
 #include "admin/check/check_subcommand.hpp"
 #include "admin/cli/arguments.hpp"
+#include "admin/init/init_added_host.hpp"
 #include "admin/init/init_advice.hpp"
 #include "admin/init/init_files.hpp"
 #include "admin/init/init_sql.hpp"
@@ -103,8 +104,12 @@ int run_init(std::span<const std::string> arguments, const secret_prompt& prompt
 {
     try {
         const auto opts = init::read_request(arguments);
-        if (!opts.wants_help) return init::initialize(opts, prompt, out, terminal);
-        out << init::help;
+        if (opts.wants_help)
+            out << init::help;
+        else if (!opts.added_host.empty())
+            init::write_added_host(opts, terminal);
+        else
+            return init::initialize(opts, prompt, out, terminal);
         return 0;
     } catch (const init::failure& error) {
         terminal << "pgtorii init: " << error.what() << '\n';

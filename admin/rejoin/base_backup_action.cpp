@@ -1,12 +1,14 @@
 // The backup is taken beside the old data, on the same file systems, and replaces it when complete.
 
 #include "admin/rejoin/cluster_files.hpp"
+#include "admin/rejoin/rebuild.hpp"
 #include "admin/rejoin/rejoin_actions.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <sys/stat.h>
 
 namespace pgtorii::admin::rejoin {
 namespace {
@@ -109,7 +111,50 @@ void install_backup(const action_context& context)
     flush_path(directory);
 }
 
+std::uint64_t bytes_below(const fs::path& directory)
+{
+    std::uint64_t bytes = 0;
+    std::error_code missing;
+    for (const auto& each : fs::recursive_directory_iterator{directory, missing})
+        bytes += each.is_regular_file() ? each.file_size() : 0;
+    return bytes;
+}
+
 }  // namespace
+
+void check_disk_space(const action_context& context)
+{
+    struct demand {
+        fs::path place;
+        std::uint64_t needed = 0;
+        std::uint64_t released = 0;
+    };
+    constexpr std::uint64_t megabyte = 1 << 20;
+    const auto& directory = context.server.directory();
+    const auto locations = tablespace_locations(context);
+    std::map<dev_t, demand> by_file_system;
+    for (const auto& [name, bytes] : context.source.data_sizes()) {
+        const auto tablespace = locations.find(fs::path{name}.filename());
+        const bool is_external = tablespace != locations.end();
+        const auto place = is_external ? tablespace->second : directory;
+        struct stat status{};
+        if (::stat(place.c_str(), &status) != 0) continue;
+        auto& sum = by_file_system.try_emplace(status.st_dev, place).first->second;
+        sum.needed += bytes;
+        if (is_external || name == "base") sum.released += bytes_below(staging_directory_in(place));
+        if (context.opts.discards_data)
+            sum.released +=
+                bytes_below(is_external ? place / context.primary.version_directory : place / name);
+    }
+    for (const auto& [device, sum] : by_file_system) {
+        const auto available = fs::space(sum.place).available + sum.released;
+        if (available >= sum.needed) continue;
+        throw failure{
+            fmt::format("the copy needs {} MB on the file system of \"{}\", which has {} MB",
+                        sum.needed / megabyte + 1, sum.place.c_str(), available / megabyte),
+            context.opts.discards_data ? "" : "If old data takes the space, use --discard-data."};
+    }
+}
 
 void check_tablespaces(const action_context& context)
 {
@@ -143,6 +188,10 @@ void remove_partial_backup(const action_context& context)
 void take_base_backup(const action_context& context)
 {
     directory_change change{context};
+    if (context.opts.discards_data) {
+        change.set_condition(data_condition::unusable);
+        remove_data_files(context.server.directory(), context.primary.version_directory);
+    }
     try {
         fs::create_directory(staging_directory_in(context.server.directory()));
         run_checked(pg_basebackup(context));

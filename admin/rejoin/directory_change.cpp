@@ -19,23 +19,6 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// Creates an empty directory whose name contains the time.
-fs::path make_dated_directory(const fs::path& parent, std::string_view prefix)
-{
-    std::error_code cause;
-    fs::create_directories(parent, cause);
-    auto name = fmt::format("{}/{}{:%Y%m%dT%H%M%SZ}-XXXXXX", parent.c_str(), prefix,
-                            fmt::gmtime(std::time(nullptr)));
-    if (cause || !::mkdtemp(name.data())) {
-        throw failure{fmt::format("could not create a directory in \"{}\": {}", parent.c_str(),
-                                  cause ? cause.message() : std::strerror(errno)),
-                      "Specify another place with --save-dir."};
-    }
-    flush_path(parent);
-    flush_path(parent.parent_path());
-    return name;
-}
-
 void write_settings(const local_server& server, const std::map<std::string, std::string>& lines)
 {
     const auto file = server.directory() / "postgresql.auto.conf";
@@ -58,6 +41,22 @@ void add_new_files(const fs::path& path, const fs::path& copy, std::vector<fs::p
 }
 
 }  // namespace
+
+fs::path make_dated_directory(const fs::path& parent, std::string_view prefix)
+{
+    std::error_code cause;
+    fs::create_directories(parent, cause);
+    auto name = fmt::format("{}/{}{:%Y%m%dT%H%M%SZ}-XXXXXX", parent.c_str(), prefix,
+                            fmt::gmtime(std::time(nullptr)));
+    if (cause || !::mkdtemp(name.data())) {
+        throw failure{fmt::format("could not create a directory in \"{}\": {}", parent.c_str(),
+                                  cause ? cause.message() : std::strerror(errno)),
+                      "Specify another place with --save-dir."};
+    }
+    flush_path(parent);
+    flush_path(parent.parent_path());
+    return name;
+}
 
 void seal_standby(const local_server& server)
 {

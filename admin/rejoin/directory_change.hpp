@@ -45,6 +45,9 @@ private:
     journal journal_;
 };
 
+/// Creates an empty directory whose name contains the time.
+fs::path make_dated_directory(const fs::path& parent, std::string_view prefix);
+
 /// Disables ("seals") primary_conninfo, so that the standby connects to no server until
 /// configure_standby() rewrites the setting.
 void seal_standby(const local_server& server);

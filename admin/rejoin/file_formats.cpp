@@ -39,17 +39,23 @@ std::optional<server_state> state_from(std::string_view text)
     return std::nullopt;
 }
 
+std::map<std::string_view, std::string_view> control_fields(std::string_view text)
+{
+    std::map<std::string_view, std::string_view> values;
+    for (const auto line : config::split_list(text, '\n')) {
+        const auto colon = line.find(':');
+        values[line.substr(0, colon)] = config::trimmed(line.substr(colon + 1));
+    }
+    return values;
+}
+
 }  // namespace
 
 control_data parse_control_data(std::string_view text)
 {
     if (lower_case(text).find("warning:") != std::string::npos)
         throw failure{"the control file is corrupt, or belongs to another version of PostgreSQL"};
-    std::map<std::string_view, std::string_view> values;
-    for (const auto line : config::split_list(text, '\n')) {
-        const auto colon = line.find(':');
-        values[line.substr(0, colon)] = config::trimmed(line.substr(colon + 1));
-    }
+    auto values = control_fields(text);
     const auto number = [&](std::string_view label) {
         return required(ha::number_from<std::uint64_t>(values[label], 10), label);
     };
@@ -72,6 +78,28 @@ control_data parse_control_data(std::string_view text)
     if (!std::has_single_bit(control.segment_bytes) || !std::has_single_bit(control.page_bytes))
         throw failure{"pg_controldata reports an invalid size of WAL segments or pages"};
     return control;
+}
+
+std::map<std::string, std::string> parse_control_limits(std::string_view text)
+{
+    auto values = control_fields(text);
+    const auto setting = [&](const std::string& label) {
+        const auto found = values.find(label + " setting");
+        return found == values.end() ? "" : std::string{found->second};
+    };
+    return {{"max_connections", setting("max_connections")},
+            {"max_locks_per_transaction", setting("max_locks_per_xact")},
+            {"max_prepared_transactions", setting("max_prepared_xacts")},
+            {"max_wal_senders", setting("max_wal_senders")},
+            {"max_worker_processes", setting("max_worker_processes")}};
+}
+
+bool is_unused_cluster(std::string_view text)
+{
+    constexpr std::uint64_t first_normal_object_id = 16384;
+    const auto next =
+        ha::number_from<std::uint64_t>(control_fields(text)["Latest checkpoint's NextOID"], 10);
+    return next && *next < first_normal_object_id;
 }
 
 std::string_view word_after(std::string_view text, std::string_view label)
@@ -106,13 +134,21 @@ start_options parse_postmaster_opts(std::string_view text)
     return options;
 }
 
-std::string with_settings(std::string_view text, const std::map<std::string, std::string>& settings)
+std::string without_settings(std::string_view text,
+                             const std::function<bool(const std::string&)>& is_removed)
 {
     std::string result;
     for (const auto line : config::split_list(text, '\n')) {
-        if (!settings.contains(lower_case(line.substr(0, line.find_first_of(" \t=")))))
+        if (!is_removed(lower_case(line.substr(0, line.find_first_of(" \t=")))))
             result.append(line).push_back('\n');
     }
+    return result;
+}
+
+std::string with_settings(std::string_view text, const std::map<std::string, std::string>& settings)
+{
+    auto result =
+        without_settings(text, [&](const std::string& name) { return settings.contains(name); });
     for (const auto& [name, value] : settings) {
         result += name + " = '";
         for (const char each : value) {

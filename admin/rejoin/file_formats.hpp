@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -32,6 +33,11 @@ struct control_data {
 /// Parses the untranslated output of pg_controldata. Throws `failure`.
 control_data parse_control_data(std::string_view text);
 
+/// Returns max_connections and the other limits of a standby, from the same output.
+std::map<std::string, std::string> parse_control_limits(std::string_view text);
+/// Returns true if that output shows a cluster in which no object has ever been created.
+bool is_unused_cluster(std::string_view text);
+
 /// Returns the word that follows `label` in `text`, or an empty one.
 std::string_view word_after(std::string_view text, std::string_view label);
 
@@ -43,6 +49,9 @@ struct start_options {
 
 start_options parse_postmaster_opts(std::string_view text);
 
+/// Returns a configuration file without the lines whose name, in lower case, `is_removed` accepts.
+std::string without_settings(std::string_view text,
+                             const std::function<bool(const std::string&)>& is_removed);
 /// Returns a configuration file in which `settings` replace the lines with the same names.
 std::string with_settings(std::string_view text,
                           const std::map<std::string, std::string>& settings);

@@ -1,6 +1,7 @@
 #include "admin/rejoin/local_server.hpp"
 
 #include "admin/rejoin/child_process.hpp"
+#include "admin/rejoin/installation.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/standby_settings.hpp"
 #include "config/text/text.hpp"
@@ -27,9 +28,6 @@ namespace pgtorii::admin::rejoin {
 namespace {
 
 constexpr int major_min = 13;
-constexpr const char* setting_names[] = {
-    "port",           "fsync", "primary_conninfo", "primary_slot_name", "recovery_target_timeline",
-    "restore_command"};
 
 /// Polls `condition` for up to a second. Processes that have just been killed need time to exit.
 template <class Condition>
@@ -42,33 +40,6 @@ bool poll_until(Condition condition)
     return false;
 }
 
-/// Returns the directories that contain the program `postgres`, the most likely first.
-std::vector<fs::path> installations(const options& opts, const fs::path& last_program)
-{
-    if (!opts.bin_directory.empty()) return {opts.bin_directory};
-    std::vector<fs::path> candidates{last_program.parent_path()};
-    const char* const path = std::getenv("PATH");
-    for (const auto each : config::split_list(path ? path : "", ':')) candidates.emplace_back(each);
-    for (const auto& each : entries_of("/usr/lib/postgresql")) candidates.push_back(each / "bin");
-    for (const auto& each : entries_of("/usr")) {
-        if (each.filename().string().starts_with("pgsql-")) candidates.push_back(each / "bin");
-    }
-    std::vector<fs::path> found;
-    for (const auto& each : candidates) {
-        if (each.is_absolute() && ::access((each / "postgres").c_str(), X_OK) == 0)
-            found.push_back(fs::canonical(each / "postgres").parent_path());
-    }
-    return found;
-}
-
-command show_setting(const fs::path& bin, const std::vector<std::string>& arguments,
-                     const char* name)
-{
-    command show{{bin / "postgres", "-C", name}};
-    show.words.insert(show.words.end(), arguments.begin(), arguments.end());
-    return show;
-}
-
 struct stat status_of(const fs::path& directory)
 {
     struct stat status{};
@@ -78,6 +49,12 @@ struct stat status_of(const fs::path& directory)
 }
 
 }  // namespace
+
+fs::path save_directory_of(const options& opts, const fs::path& data_directory)
+{
+    return opts.save_directory.empty() ? fs::path{data_directory.string() + ".rejoin"}
+                                       : opts.save_directory;
+}
 
 fs::path find_data_directory(const options& opts)
 {
@@ -89,6 +66,10 @@ fs::path find_data_directory(const options& opts)
                 child_process{show_setting(bin, {"-D", opts.directory}, "data_directory")}.finish();
             if (shown.succeeded && fs::exists(fs::path{shown.output} / "PG_VERSION"))
                 return fs::canonical(shown.output);
+            if (shown.succeeded)
+                throw failure{
+                    fmt::format("data directory \"{}\" is missing or empty", shown.output),
+                    "If no file system is missing, copy the primary with --rebuild."};
             errors = shown.errors;
         }
         if (!errors.empty())
@@ -155,9 +136,8 @@ void become_owner_of(const fs::path& directory)
 
 local_server::local_server(const options& opts, access wanted)
     : directory_(find_data_directory(opts)),
-      save_directory_(opts.save_directory)
+      save_directory_(save_directory_of(opts, directory_))
 {
-    if (save_directory_.empty()) save_directory_ = directory_.string() + ".rejoin";
     const auto status = status_of(directory_);
     if (status.st_uid != ::geteuid())
         throw failure{"the command must be run by the owner of the data directory, or by root"};
@@ -183,7 +163,7 @@ void local_server::reload(const options& opts)
                         non_data_files.c_str())};
     }
     const auto last_start = parse_postmaster_opts(read_bytes(non_data_files / "postmaster.opts"));
-    find_programs(opts, last_start);
+    bin_directory_ = find_programs(opts, last_start.program, major_);
     read_settings(opts, last_start);
 }
 
@@ -220,6 +200,12 @@ std::string local_server::find_recovery_order() const
     return !trigger.empty() && fs::exists(directory_ / trigger) ? "promote_trigger_file" : "";
 }
 
+parameters::value_map local_server::replayed_limits() const
+{
+    return parse_control_limits(
+        run_checked({{program("pg_controldata"), "-D", directory_}}).output);
+}
+
 bool local_server::was_shut_down() const
 {
     const auto shown = run_checked({{program("pg_controldata"), "-D", directory_}});
@@ -249,19 +235,6 @@ void local_server::lock()
     if (cause != EWOULDBLOCK) throw failure{message + std::strerror(cause)};
     throw directory_locked{message + "another pgtorii rejoin is running",
                            !is_standby() && !interrupted_run()};
-}
-
-void local_server::find_programs(const options& opts, const start_options& last_start)
-{
-    for (const auto& bin : installations(opts, last_start.program)) {
-        const auto version = child_process{{{bin / "pg_controldata", "--version"}}}.finish().output;
-        if (std::atoi(std::string{word_after(version, "(PostgreSQL) ")}.c_str()) != major_)
-            continue;
-        bin_directory_ = bin;
-        return;
-    }
-    throw failure{fmt::format("could not find the programs of PostgreSQL {}", major_),
-                  "Specify their directory with --bindir."};
 }
 
 void local_server::read_settings(const options& opts, const start_options& last_start)
@@ -294,19 +267,7 @@ void local_server::read_settings(const options& opts, const start_options& last_
         if (!is_this_data_directory(run_checked(show("data_directory"))))
             throw failure{"data_directory in postgresql.conf names another directory"};
     }
-    settings_.clear();
-    for (const auto* const name : setting_names) settings_[name] = run_checked(show(name)).output;
-    const auto add_if_set = [&](const char* name) {
-        if (const auto value = run_checked(show(name)).output; !value.empty())
-            settings_[name] = value;
-    };
-    for (const auto* const name : {"archive_mode", "archive_command", "hot_standby"})
-        add_if_set(name);
-    if (major_ >= 15) add_if_set("archive_library");
-    for (const auto* const name : standby_limits) add_if_set(name);
-    if (is_standby()) return;  // a standby's recovery target is deliberate
-    for (const auto* const name : recovery_targets) add_if_set(name);
-    if (major_ < 16) add_if_set("promote_trigger_file");
+    settings_ = read_server_settings(bin_directory_, arguments_, major_, is_standby());
 }
 
 }  // namespace pgtorii::admin::rejoin

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "admin/parameters/parameter_rules.hpp"
 #include "admin/rejoin/durable_files.hpp"
 #include "admin/rejoin/rejoin_options.hpp"
 #include "core/runtime/loop/descriptor.hpp"
@@ -13,6 +14,8 @@ namespace pgtorii::admin::rejoin {
 
 /// If running as root, switches to the user that owns `directory`.
 void become_owner_of(const fs::path& directory);
+
+fs::path save_directory_of(const options& opts, const fs::path& data_directory);
 
 /// Returns the data directory for the option -D. Throws `failure`.
 fs::path find_data_directory(const options& opts);
@@ -60,6 +63,8 @@ public:
     /// Returns the setting by which a person has made a standby end its recovery, stop at a target
     /// or stay on a timeline. Returns an empty string if there is none.
     std::string find_recovery_order() const;
+    /// Returns the limits, such as max_connections, under which its latest WAL was written.
+    parameters::value_map replayed_limits() const;
     /// Returns true if pg_control shows a clean shutdown, of a primary or a standby.
     bool was_shut_down() const;
     /// Throws `failure` if any process of the server exists.
@@ -67,7 +72,6 @@ public:
 
 private:
     void lock();
-    void find_programs(const options& opts, const start_options& last_start);
     void read_settings(const options& opts, const start_options& last_start);
 
     fs::path directory_;

@@ -46,6 +46,16 @@ WITH RECURSIVE files (path, isdir, size) AS (
 SELECT count(pg_read_binary_file(path, 0, 0, true)) FROM files
 WHERE NOT isdir AND (size > 0 OR current_setting('server_version_num')::int >= 150000))";
 
+/// Sums the sizes of the data files, for `base` and for each tablespace.
+constexpr const char* data_sizes_sql = R"(
+WITH RECURSIVE files (root, path, isdir, size) AS (
+  SELECT root, root, true, 0::bigint FROM (SELECT 'base'
+    UNION ALL SELECT 'pg_tblspc/' || oid FROM pg_tablespace WHERE spcname !~ '^pg_') roots (root)
+  UNION ALL SELECT root, child, s.isdir, s.size FROM (SELECT root, path FROM files WHERE isdir OFFSET 0) parent,
+    pg_ls_dir(path, true, false) name, concat(path, '/', name) child, pg_stat_file(child, true) s
+  WHERE name <> 'pgsql_tmp')
+SELECT root, sum(size) FROM files GROUP BY root)";
+
 primary_facts parse_facts(std::string_view output)
 {
     primary_facts facts;
@@ -55,6 +65,7 @@ primary_facts parse_facts(std::string_view output)
         const auto value = values[name] = row.substr(row.find('|') + 1);
         if (ha::number_from<std::uint32_t>(name, 10) && value.starts_with('/'))
             facts.tablespaces.emplace(name, value);
+        if (name.starts_with('=')) facts.recorded_parameters.emplace(name.substr(1), value);
     }
     const auto number = [&](std::string_view name, int base) {
         const auto value = ha::number_from<std::uint64_t>(values[name], base);
@@ -67,14 +78,14 @@ primary_facts parse_facts(std::string_view output)
         parse_history(values["history"], static_cast<std::uint32_t>(number("timeline", 16)));
     facts.position = number("position", 10);
     facts.insert_position = number("insert_position", 10);
-    facts.version_directory =
-        fmt::format("PG_{}_{}", number("version", 10) / 10'000, number("catalog", 10));
+    facts.major = static_cast<int>(number("version", 10) / 10'000);
+    facts.version_directory = fmt::format("PG_{}_{}", facts.major, number("catalog", 10));
     for (const auto* const name : standby_limits) facts.limits[name] = number(name, 10);
     facts.writes_full_pages = values["full_page_writes"] == "on";
     facts.has_checkpoint_on_timeline = number("checkpoint", 10) == facts.history.back().id;
-    const auto segment_bytes = number("segment_bytes", 10);
+    facts.segment_bytes = number("segment_bytes", 10);
     for (const auto name : config::split_list(values["segments"], ' ')) {
-        if (const auto segment = parse_segment_name(name, segment_bytes))
+        if (const auto segment = parse_segment_name(name, facts.segment_bytes))
             facts.segments.insert(*segment);
     }
     return facts;
@@ -130,7 +141,8 @@ command primary_server::psql(const std::vector<std::string>& statements,
 
 primary_facts primary_server::read_facts() const
 {
-    auto facts_command = psql({facts_sql});
+    auto facts_command = psql({fmt::format("{} UNION ALL SELECT '=' || name, value FROM ({}) r",
+                                           facts_sql, parameters::recorded_query)});
     facts_command.words.emplace_back("--record-separator-zero");
     const auto answer = child_process{facts_command}.finish();
     if (answer.succeeded) return parse_facts(answer.output);
@@ -189,6 +201,25 @@ std::string primary_server::find_unreadable_file() const
     open.idle_timeout = {};
     const auto answer = child_process{open}.finish();
     return answer.succeeded ? "" : answer.errors;
+}
+
+std::map<std::string, std::uint64_t> primary_server::data_sizes() const
+{
+    auto measure = psql({data_sizes_sql});
+    measure.idle_timeout = {};
+    const auto output = run_checked(measure).output;
+    std::map<std::string, std::uint64_t> sizes;
+    for (const auto row : config::split_list(output, '\n')) {
+        const auto separator = row.find('|');
+        sizes.emplace(row.substr(0, separator),
+                      ha::number_from<std::uint64_t>(row.substr(separator + 1), 10).value_or(0));
+    }
+    return sizes;
+}
+
+std::string primary_server::read_auto_conf() const
+{
+    return query("SELECT pg_read_file('postgresql.auto.conf', 0, 16777216, true)");
 }
 
 standby_settings primary_server::read_standby_settings(const init::address& server) const

@@ -36,6 +36,9 @@ public:
     /// Returns the error for a socket or other file at which pg_rewind would stop halfway; empty if
     /// there is none.
     std::string find_unreadable_file() const;
+    /// Returns the bytes in `base`, and in `pg_tblspc/OID` for each tablespace.
+    std::map<std::string, std::uint64_t> data_sizes() const;
+    std::string read_auto_conf() const;
     /// Reads the replication settings of any server of the cluster, with the same login. The result
     /// is empty if that fails.
     standby_settings read_standby_settings(const init::address& server) const;

@@ -156,6 +156,19 @@ proxy_report query_proxies(const options& opts)
     return *report;
 }
 
+bool request_primary_restart(const options& opts, const std::string& node_id)
+{
+    return std::ranges::any_of(opts.proxies, [&](const init::address& proxy) {
+        try {
+            const auto rows = send_request({.type = 'q', .body = node_id + '\0', .answer = 'q'},
+                                           proxy, pcp_user_of(opts));
+            return !rows.empty() && rows[0][0] == "1";
+        } catch (const pcp_client::refused&) {
+            return false;
+        }
+    });
+}
+
 void announce_to_proxies(const options& opts, const std::string& node_id,
                          const std::string& activity)
 {

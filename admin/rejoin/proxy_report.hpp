@@ -38,6 +38,9 @@ struct proxy_report {
 /// one. Throws no_primary if no pgtorii answers.
 proxy_report query_proxies(const options& opts);
 
+/// Returns true if the leader has recorded that the node is restarted as the primary.
+bool request_primary_restart(const options& opts, const std::string& node_id);
+
 /// Tells each pgtorii in --host what the supervisor of that node does. Errors are ignored.
 void announce_to_proxies(const options& opts, const std::string& node_id,
                          const std::string& activity);

@@ -13,6 +13,8 @@ void take_base_backup(const action_context& context);
 /// Throws `failure` unless each tablespace of the primary has a place on this host. Changes
 /// nothing.
 void check_tablespaces(const action_context& context);
+/// Throws `failure` unless each file system has room for its part of the primary's data.
+void check_disk_space(const action_context& context);
 /// Removes the files of an interrupted base backup.
 void remove_partial_backup(const action_context& context);
 

@@ -21,6 +21,9 @@ Options:
   -n, --dry-run                show the action and the files that it affects, and change nothing
       --allow-basebackup       replace the data with a base backup if nothing less works
       --discard-newer          proceed even if this server may have newer data than the primary
+      --rebuild                also copy the primary into an empty directory, or over an unused cluster
+      --discard-data           with --rebuild: delete the present data first, whatever it is
+      --copy-command=COMMAND   with --rebuild: restore a backup into $PGDATA instead of running pg_basebackup
       --bindir=DIR             directory of PostgreSQL's programs (default: found automatically)
       --save-dir=DIR           where WAL and other files are saved (default: DATADIR.rejoin)
       --supervise=UNIT         keep running, and bring the server of this systemd unit back whenever it fails
@@ -58,6 +61,9 @@ enum long_option : int {
     application_name,
     wait_for_replacement,
     supervised_unit,
+    rebuild_data,
+    discard_data,
+    copy_command,
 };
 
 const option long_options[] = {
@@ -77,6 +83,9 @@ const option long_options[] = {
     {"application-name", required_argument, nullptr, application_name},
     {"wait-until-replaced", no_argument, nullptr, wait_for_replacement},
     {"supervise", required_argument, nullptr, supervised_unit},
+    {"rebuild", no_argument, nullptr, rebuild_data},
+    {"discard-data", no_argument, nullptr, discard_data},
+    {"copy-command", required_argument, nullptr, copy_command},
     {"slot", required_argument, nullptr, 'S'},
     {nullptr, 0, nullptr, 0},
 };
@@ -140,6 +149,9 @@ options parse_options(std::span<const std::string> arguments)
         case application_name: opts.application_name = value; break;
         case wait_for_replacement: opts.waits_until_replaced = true; break;
         case supervised_unit: opts.supervised_unit = unit_from(value); break;
+        case rebuild_data: opts.rebuilds = opts.permitted.allows_base_backup = true; break;
+        case discard_data: opts.discards_data = true; break;
+        case copy_command: opts.copy_command = value; break;
         default: opts.wants_help = true; break;
         }
     };
@@ -156,6 +168,10 @@ options parse_options(std::span<const std::string> arguments)
         (opts.is_dry_run || opts.waits_until_replaced || opts.permitted.discards_newer))
         throw failure{
             "--supervise cannot be used with --dry-run, --discard-newer or --wait-until-replaced"};
+    if (!opts.rebuilds && (opts.discards_data || !opts.copy_command.empty()))
+        throw failure{"--discard-data and --copy-command require --rebuild"};
+    if (opts.rebuilds && (!opts.supervised_unit.empty() || opts.waits_until_replaced))
+        throw failure{"--rebuild cannot be used with --supervise or --wait-until-replaced"};
     if (opts.slot.size() > 63 ||
         opts.slot.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
         throw failure{

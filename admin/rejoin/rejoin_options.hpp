@@ -27,8 +27,11 @@ struct options {
     std::string application_name;
     std::string slot;               ///< --slot, the name of a replication slot.
     std::string supervised_unit;    ///< --supervise
+    std::string copy_command;       ///< --copy-command
     std::chrono::seconds wait{10};  ///< --timeout
     permissions permitted;
+    bool rebuilds = false;
+    bool discards_data = false;
     bool is_dry_run = false;
     bool waits_until_replaced = false;
     bool wants_help = false;

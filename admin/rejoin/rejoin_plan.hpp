@@ -24,6 +24,9 @@ struct primary_facts {
     std::string version_directory{};  ///< The subdirectory in each tablespace: "PG_15_202209061".
     /// The primary's max_connections and the other settings that a standby must at least match.
     std::map<std::string, std::uint64_t> limits{};
+    std::map<std::string, std::string> recorded_parameters{};  ///< By `pgtorii set-parameter`.
+    int major = 0;
+    std::uint64_t segment_bytes = 0;
     std::string read_error{};  ///< Set if a file that pg_rewind would copy is unreadable.
 
     /// Returns the current timeline and its starting LSN, which change with each promotion.

@@ -2,8 +2,10 @@
 
 #include "admin/pcp_client/pcp_client_record.hpp"
 #include "admin/rejoin/archive_backlog.hpp"
+#include "admin/rejoin/auto_conf.hpp"
 #include "admin/rejoin/inventory.hpp"
 #include "admin/rejoin/link_isolation.hpp"
+#include "admin/rejoin/rebuild.hpp"
 #include "admin/rejoin/rejoin_actions.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/standby_choice.hpp"
@@ -65,6 +67,15 @@ local_facts inspect(const local_server& server, const primary_server& source,
     local.interrupted_run = server.interrupted_run();
     const auto root =
         local.interrupted_run ? fs::path{local.interrupted_run->saved} : server.directory();
+    if (local.interrupted_run && local.interrupted_run->condition == data_condition::unusable &&
+        !fs::exists(root / "global")) {  // left by `rebuild`, so there was no earlier data
+        local.control = {.system_identifier = primary.system_identifier,
+                         .state = server_state::in_recovery,
+                         .timeline_id = primary.history.back().id,
+                         .segment_bytes = primary.segment_bytes};
+        local.history = primary.history;
+        return local;
+    }
     const auto& control = local.control = server.read_control(root);
     const wal_directory wal{root, control};
     local.history = wal.history();
@@ -104,6 +115,7 @@ rejoiner::rejoiner(options opts, std::ostream& out, std::ostream& terminal)
 
 void rejoiner::run()
 {
+    if (!provide_data()) return;
     std::optional<local_server> server;
     try {
         server.emplace(opts_);
@@ -115,6 +127,29 @@ void rejoiner::run()
     if (const auto obstacle = unattended_obstacle(*server); !obstacle.empty())
         throw refusal{obstacle, "Start the server yourself, or remove that setting."};
     while (!attempt(*server)) server->reload(opts_);
+}
+
+/// Rebuilds a data directory that has no usable data. Returns false if a dry run has ended.
+bool rejoiner::provide_data()
+{
+    const auto server = find_configured_server(opts_);
+    // An interrupted run may have moved the configuration files away.
+    if (!server && opts_.rebuilds && !parse_journal(read_bytes(opts_.directory / "PG_VERSION")))
+        throw failure{fmt::format("\"{}\" has no valid postgresql.conf", opts_.directory.c_str()),
+                      "Create the cluster first, with pg_createcluster or initdb."};
+    if (!server) return true;
+    std::error_code inaccessible;
+    if (!opts_.rebuilds && fs::exists(server->unfinished_copy_mark(), inaccessible)) {
+        forbids_start_ = true;
+        throw refusal{"an earlier --copy-command has not finished",
+                      "Run pgtorii rejoin --rebuild again."};
+    }
+    if (!opts_.rebuilds && !may_refill(opts_, *server)) return true;
+    forbids_start_ = true;
+    const bool continues = rebuild{opts_, *server, out_}.run();
+    // What the command has restored is not deleted for a base backup.
+    if (!opts_.copy_command.empty()) opts_.discards_data = false;
+    return continues;
 }
 
 plan rejoiner::preview()
@@ -231,7 +266,11 @@ bool rejoiner::attempt(const local_server& server)
     const action_context context{opts_, server, local, source, primary, chosen, standby, terminal_};
     // After an interrupted run, this check comes last: the user can't correct the configuration
     // until the run is finished.
-    if (!local.interrupted_run) check_standby_limits(server.settings(), primary.limits);
+    const auto check_limits = [&] {
+        check_standby_limits(adopt_parameters(server, primary, opts_.is_dry_run, out_),
+                             primary.limits);
+    };
+    if (!local.interrupted_run) check_limits();
     if (chosen.what == action::nothing) {
         preserve_files(context);
         return true;
@@ -252,7 +291,8 @@ bool rejoiner::attempt(const local_server& server)
         terminal_ << fmt::format("WARNING:  pgtorii has not recorded replication slot \"{}\", "
                                  "and will not drop it\n",
                                  standby.slot);
-    if (local.interrupted_run) check_standby_limits(server.settings(), primary.limits);
+    // A copy has a new control file, with other limits.
+    if (local.interrupted_run || chosen.copies_data()) check_limits();
     out_ << "The server can now be started as a standby.\n";
     return true;
 }
@@ -272,7 +312,9 @@ bool rejoiner::perform(const action_context& context)
 {
     const auto what = context.chosen.what;
     check_trigger_file(context);
+    storage_map{context.server.directory(), context.server.save_directory()}.require_mounts();
     if (context.chosen.copies_data()) check_tablespaces(context);
+    if (opts_.rebuilds && what == action::base_backup) check_disk_space(context);
     if (!opts_.is_dry_run && what != action::finish) context.source.hold_wal();
     if (what != action::finish) preserve_files(context);
     if (opts_.is_dry_run) {

@@ -34,6 +34,7 @@ private:
     };
 
     bool is_unattended() const { return !opts_.supervised_unit.empty(); }
+    bool provide_data();
     std::string unattended_obstacle(const local_server& server) const;
     std::optional<found_primary> find_primary(const local_server& server);
     local_facts examine(const local_server& server, found_primary& found,

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "admin/parameters/parameter_rules.hpp"
 #include "admin/rejoin/rejoin_options.hpp"
 
 #include <map>
@@ -15,10 +16,7 @@ inline constexpr const char* recovery_targets[] = {"recovery_target", "recovery_
                                                    "recovery_target_name", "recovery_target_time",
                                                    "recovery_target_xid"};
 
-/// The settings for which a hot standby needs at least the primary's values.
-inline constexpr const char* standby_limits[] = {"max_connections", "max_locks_per_transaction",
-                                                 "max_prepared_transactions", "max_wal_senders",
-                                                 "max_worker_processes"};
+using parameters::standby_limits;
 
 /// A backend, as pgtorii reports it.
 struct backend {

@@ -13,6 +13,10 @@ using problems::supervisor_state;
 supervision_step next_step(const host_facts& facts)
 {
     using enum supervision_step;
+    // Without a pause, the restart of a primary would cause a failover.
+    if (facts.is_restart_requested && facts.condition == server_condition::running &&
+        (facts.is_standby || facts.is_left_alone))
+        return restart;
     if (facts.is_left_alone) return rest;
     const bool can_rejoin =
         facts.primary == named_primary::other_server && !facts.is_failover_running;
@@ -21,7 +25,9 @@ supervision_step next_step(const host_facts& facts)
     case server_condition::stopped: break;
     case server_condition::missing: return await_data;
     // A failover may be waiting for this very standby.
-    case server_condition::failed: return facts.is_standby || can_rejoin ? start : await_primary;
+    case server_condition::failed:
+        if (facts.is_standby || can_rejoin) return start;
+        return facts.is_primary && !facts.is_failover_running ? ask_to_start : await_primary;
     case server_condition::running:
         if (can_rejoin && facts.is_replaced) return stop;
         if (can_rejoin && facts.is_stalled) return examine;
@@ -64,8 +70,12 @@ bool supervisor::take_step(supervision_step step)
     if (step == supervision_step::rest) {
         set_activity(supervisor_state::idle, {});
     } else if (step == supervision_step::await_primary) {
-        set_activity(supervisor_state::working,
-                     "waiting for another primary; a primary is not started automatically");
+        set_activity(supervisor_state::working, "waiting for a primary");
+    } else if (step == supervision_step::ask_to_start) {
+        start_as_primary();
+    } else if (step == supervision_step::restart) {
+        set_activity(supervisor_state::working, "restarting the server, as requested");
+        host_.restart();
     } else if (step == supervision_step::await_data) {
         set_activity(supervisor_state::needs_person,
                      "the data directory, its pg_wal or a tablespace is missing or empty");
@@ -118,6 +128,17 @@ void supervisor::start()
         host_.start();
     }
     postpone(wasted);
+}
+
+/// It needs no back-off, because pgtorii permits only one attempt in a minute.
+void supervisor::start_as_primary()
+{
+    if (!host_.ask_to_start())
+        return set_activity(
+            supervisor_state::working,
+            "waiting for a failover, or for the permission to start as the primary");
+    set_activity(supervisor_state::working, "starting the server as the primary");
+    host_.start();
 }
 
 void supervisor::postpone(clock::duration least)

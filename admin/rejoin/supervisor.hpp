@@ -28,7 +28,9 @@ enum class named_primary : std::uint8_t {
 
 struct host_facts {
     server_condition condition = server_condition::running;
-    bool is_standby = false;  ///< Its data is complete, and it starts in recovery.
+    bool is_standby = false;            ///< Its data is complete, and it starts in recovery.
+    bool is_primary = false;            ///< Its data is complete, and it starts as a primary.
+    bool is_restart_requested = false;  ///< By `pgtorii restart-servers` or `set-parameter`.
     named_primary primary = named_primary::none;
     bool is_failover_running = false;
     bool is_left_alone = false;  ///< Failover is paused, or the server is detached or no backend.
@@ -38,7 +40,9 @@ struct host_facts {
 
 enum class supervision_step : std::uint8_t {
     rest,
-    await_primary,  ///< Only a standby is ever started, and this server cannot become one yet.
+    await_primary,  ///< This server cannot become a standby yet.
+    ask_to_start,   ///< Start it as the primary if pgtorii permits that.
+    restart,
     await_data,
     stop,
     examine,  ///< Stop it if a rejoin would help.
@@ -64,6 +68,10 @@ public:
     virtual rejoin_outcome rejoin() = 0;
     virtual void stop() = 0;
     virtual void start() = 0;
+    /// Returns true if pgtorii has recorded that the server is restarted as the primary.
+    virtual bool ask_to_start() = 0;
+    /// Serves the request for a restart.
+    virtual void restart() = 0;
     /// Called at least once in each round. Does not throw.
     virtual void announce(const problems::supervisor_activity& activity) = 0;
 };
@@ -88,6 +96,7 @@ private:
     bool examine();
     bool stop(std::string_view reason);
     void start();
+    void start_as_primary();
     void postpone(clock::duration least = {});
     void set_activity(problems::supervisor_state state, std::string text);
 

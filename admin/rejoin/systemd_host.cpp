@@ -1,6 +1,9 @@
 #include "admin/rejoin/systemd_host.hpp"
 
+#include "admin/parameters/restart_request.hpp"
 #include "admin/pcp_client/pcp_client_record.hpp"
+#include "admin/rejoin/auto_conf.hpp"
+#include "admin/rejoin/rebuild.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/rejoiner.hpp"
 #include "admin/rejoin/replacement_watch.hpp"
@@ -64,6 +67,11 @@ host_facts systemd_host::observe()
         facts.condition == server_condition::stopped)
         return facts;
     facts.is_standby = starts_as_standby();
+    facts.is_primary = has_complete_data() && !facts.is_standby &&
+                       !fs::exists(directory_ / "recovery.signal") &&
+                       !fs::exists(directory_ / "backup_label");
+    facts.is_restart_requested =
+        facts.condition == server_condition::running && is_restart_requested();
     observe_cluster(facts);
     // A person may have stopped or started the server while pgtorii was slow to answer.
     if (next_step(facts) != supervision_step::rest && observe_server() != facts.condition)
@@ -84,8 +92,43 @@ bool systemd_host::finds_directory()
 
 bool systemd_host::starts_as_standby() const
 {
-    return !directory_.empty() && fs::exists(directory_ / "standby.signal") &&
-           !parse_journal(read_bytes(directory_ / "PG_VERSION"));
+    return has_complete_data() && fs::exists(directory_ / "standby.signal");
+}
+
+bool systemd_host::has_complete_data() const
+{
+    const auto version = directory_.empty() ? "" : read_bytes(directory_ / "PG_VERSION");
+    return !version.empty() && !parse_journal(version);
+}
+
+/// A request that is old, or that was copied from another server, is ignored.
+bool systemd_host::is_restart_requested() const
+{
+    constexpr std::chrono::seconds life{20};
+    const auto file = directory_ / parameters::restart_file_name;
+    const auto pid = read_bytes(file);
+    std::error_code gone;
+    return pid.ends_with('\n') && read_bytes(directory_ / "postmaster.pid").starts_with(pid) &&
+           fs::file_time_type::clock::now() - life < fs::last_write_time(file, gone);
+}
+
+server_condition systemd_host::observe_without_data()
+{
+    const auto server = find_configured_server(opts_);
+    if (!server) return server_condition::missing;
+    if (port_.empty()) port_ = server->port;
+    return may_refill(opts_, *server) ? server_condition::failed : server_condition::missing;
+}
+
+void systemd_host::record_storage()
+{
+    try {
+        if (!lacks_mount(directory_))
+            storage_map{directory_, save_directory_of(opts_, directory_)}.update();
+        has_storage_failed_ = false;
+    } catch (const std::runtime_error& error) {
+        if (!std::exchange(has_storage_failed_, true)) report_error(error, log_);
+    }
 }
 
 server_condition systemd_host::observe_server()
@@ -98,11 +141,15 @@ server_condition systemd_host::observe_server()
         if (server->status.empty() || server->status == "stopping") return changing;
         port_ = server->port;
         is_starting_ = server->status == "starting";
+        if (!is_starting_) record_storage();
         return running;
     }
     // The files do not matter then: a person may be restoring a backup.
     if (!unit.has_failed && !unit.is_owed_a_start) return stopped;
-    if (!has_directory || lacks_mount(directory_)) return missing;
+    if (!has_directory) return observe_without_data();
+    if (lacks_mount(directory_)) return missing;
+    // A trial value can be so wrong that no program reads the configuration.
+    if (unit.is_owed_a_start) undo_trial(directory_);
     const local_server server{opts_, local_server::access::read};
     port_ = server.setting("port");
     if (unit.is_owed_a_start || server.interrupted_run() || !server.was_shut_down() ||
@@ -161,7 +208,7 @@ rejoin_outcome systemd_host::rejoin()
                 .is_refused = dynamic_cast<const refusal*>(&error) != nullptr,
                 .error = error.what()};
     }
-    if (starts_as_standby()) return {.may_start = true};
+    if (finds_directory() && starts_as_standby()) return {.may_start = true};
     return {.error = "pgtorii names this server as the primary"};
 }
 
@@ -188,6 +235,27 @@ void systemd_host::stop()
 void systemd_host::start()
 {
     unit_.start();
+}
+
+bool systemd_host::ask_to_start()
+{
+    return !node_id_.empty() && silence_cause_.empty() && request_primary_restart(opts_, node_id_);
+}
+
+void systemd_host::restart()
+{
+    fs::remove(directory_ / parameters::restart_file_name);
+    stop();
+    try {
+        start();
+    } catch (const failure& error) {
+        if (!undo_trial(directory_)) throw;
+        report_error(error, log_);
+        log_ << "pgtorii supervisor: starting the server with its previous parameters\n"
+             << std::flush;
+        start();
+    }
+    fs::remove(directory_ / parameters::undo_file_name);
 }
 
 void systemd_host::announce(const problems::supervisor_activity& activity)

@@ -184,6 +184,12 @@ constexpr parameter failover_rows[] = {
         "follow_primary_command, or unless two slots remain free.")
         .at_reload()
         .ours(),
+    row<&settings::synchronize_parameters>(
+        "synchronize_parameters", "off",
+        "Keeps the PostgreSQL parameters of pgtorii set-parameter at their values on all servers, "
+        "by ALTER SYSTEM. Requires that sr_check_user is a superuser.")
+        .at_reload()
+        .ours(),
     row<&settings::failover_startup_grace>(
         "failover_startup_grace", "30s",
         "Time after startup during which auto_promote does not replace a primary that has not "

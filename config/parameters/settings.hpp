@@ -427,6 +427,7 @@ struct settings {
     sync_mode synchronous_mode{};
     int synchronous_node_count{};
     bool synchronize_slots{};
+    bool synchronize_parameters{};
     bool health_check_write{};
     std::chrono::seconds failover_startup_grace{};
     string_list patroni_urls;

@@ -25,7 +25,7 @@ if(PGTORII_SANITIZE)
     test_quickstart.py test_patroni.py test_failover_commands.py test_status_page.py test_metrics.py test_doctor.py
     test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py
     test_script_calls.py test_watchdog_service.py test_service_files.py test_problems.py test_rejoin.py test_three_hosts.py
-    test_chart.py test_benchmark.py test_pgbouncer_differential.py test_supervisor.py)
+    test_chart.py test_benchmark.py test_pgbouncer_differential.py test_supervisor.py test_site_maintenance.py)
   if(PGTORII_SANITIZE STREQUAL thread)
     list(REMOVE_ITEM modules test_atomicity.py test_routing_cases.py)
   endif()
@@ -95,7 +95,7 @@ if(NOT PGTORII_SANITIZE)
   list(REMOVE_ITEM modules
     # They use Debian's packages of PostgreSQL, as a user of these would.
     test_benchmark.py test_container.py test_documentation.py test_package.py test_quickstart.py test_three_hosts.py
-    test_supervisor.py
+    test_supervisor.py test_site_maintenance.py
     # They compare with Pgpool-II 4.3, whose grammar is that of PostgreSQL 14, or with its programs.
     test_auth_rules.py test_differences.py test_differential.py test_pcp_programs.py test_script_calls.py
     # It needs the extension pgpool_recovery, which Debian has built for its own PostgreSQL.

@@ -73,16 +73,21 @@ class Site:
             each.power_off()
         self.lan.close()
 
-    def add_server(self, name: str, primary: str | None, backup_options: str = "") -> Machine:
+    def add_host(self, name: str) -> Machine:
+        """Boots a new machine, with a configured but unused cluster."""
         machine = self.machines[name] = Machine(self.lan, self.lan[name])
         machine.boot()
         issued = self.authority.issue(name, f"DNS:{name}")
-        etc, data = f"/etc/postgresql/{self.major}/main", f"/var/lib/postgresql/{self.major}/main"
+        etc = f"/etc/postgresql/{self.major}/main"
         machine.run("cat >/etc/ssl/db-ca.crt", self.authority.root.read_text())
         machine.run("install -m 600 -o postgres <(cat) /etc/ssl/db.pem",
                     issued.certificate.read_text() + issued.key.read_text())
         machine.run(f"cd /; pg_createcluster {self.major} main; cat >{etc}/conf.d/site.conf", SETTINGS)
         machine.run(f"cat >>{etc}/pg_hba.conf", manual_block("hostssl") + "\n")
+        return machine
+
+    def add_server(self, name: str, primary: str | None, backup_options: str = "") -> Machine:
+        machine, data = self.add_host(name), f"/var/lib/postgresql/{self.major}/main"
         if primary:
             machine.run(f"cd /; rm -r {data}; runuser -u postgres -- pg_basebackup -c fast -R -D {data}"
                         f" {backup_options} -d 'host={primary} user=replicator password=streams {TLS}'")
@@ -98,21 +103,25 @@ class Site:
         return machine.run(f"cd /; runuser -u postgres -- {self.programs}/psql -XAtq -v ON_ERROR_STOP=1", sql).strip()
 
     def follow_the_manual(self) -> str:
-        """Installs pgtorii with the manual's commands, and returns the output of `pgtorii init`. Shell functions
-        replace scp and ssh."""
+        """Installs pgtorii with the manual's commands, and returns the output of `pgtorii init`."""
         first, second = self.nodes[:2]
         harness.wait_until(lambda: self.sql(first, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'")
                            == "2", "the standbys stream")
-        output = second.run(manual_block("pgtorii init"), "boss\n")
-        remote = "".join(f'root@{each.name}() {{ {shlex.join(each.shell)} "$*"; }}\n' for each in self.nodes)
-        remote += 'ssh() { "$@"; }\nscp() { tar -cC "${2%/*}" "${2##*/}" | "${3%:}" tar -x; }\n'
-        done = subprocess.run(["bash", "-ec", remote + manual_block("for host")], cwd=second.disk / "root", text=True,
-                              capture_output=True, check=False)
-        assert done.returncode == 0, done
+        output = second.run(manual_block("pgtorii init --apply"), "boss\n")
+        self.run_with_ssh(second, manual_block("for host"))
         early = self.nodes[2].call("pgtorii status")
         assert early.returncode != 0 or "Leader: none" not in early.stdout, early
         self.wait_until_healthy()
         return output
+
+    def run_with_ssh(self, machine: Machine, script: str) -> None:
+        """Runs commands in root's directory of the machine. Shell functions replace scp and ssh."""
+        remote = "".join(f'root@{each.name}() {{ {shlex.join(each.shell)} "$*"; }}\n'
+                         for each in self.machines.values())
+        remote += 'ssh() { "$@"; }\nscp() { tar -cC "${2%/*}" "${2##*/}" | "${3%:}" tar -x; }\n'
+        done = subprocess.run(["bash", "-ec", remote + script], cwd=machine.disk / "root", text=True,
+                              capture_output=True, check=False)
+        assert done.returncode == 0, done
 
     def status(self, machine: Machine | None = None) -> dict:
         return json.loads((machine or self.nodes[0]).call("pgtorii status --json").stdout)

@@ -60,6 +60,34 @@ def test_a_kill_on_each_host_leaves_three_servers(cluster):
             wait_for_streaming(cluster, each, mark)
 
 
+def test_a_crashed_primary_that_no_standby_can_replace_is_restarted(cluster):
+    primary, absent = cluster.primary, a_standby(cluster)
+    with cluster.under_load():
+        mark = primary.log.mark()
+        # The absent standby may be the only one that has confirmed the last commit.
+        absent.run(f"systemctl stop pgtorii-rejoin; systemctl kill --signal=STOP {cluster.unit}")
+        kill_server(cluster, primary)
+        kill_server(cluster, absent)
+        harness.wait_until(lambda: "starting the server as the primary" in primary.log.since(mark) and runs(primary),
+                           "the supervisor starts the primary")
+        absent.run("systemctl start pgtorii-rejoin")
+    cluster.wait_until_healthy()
+    assert cluster.primary is primary
+
+
+def empty_data_directory(site: Site, machine: Machine) -> None:
+    machine.run(f"systemctl kill --signal=STOP {site.unit}; find {data_of(site)} -mindepth 1 -delete")
+    kill_server(site, machine)
+
+
+def test_an_emptied_data_directory_is_filled_again(cluster):
+    machine = a_standby(cluster)
+    mark = machine.log.mark()
+    empty_data_directory(cluster, machine)
+    wait_for_streaming(cluster, machine, mark)
+    assert cluster.sql(machine, "SHOW wal_log_hints") == "on"
+
+
 def test_a_rejoin_that_fails_at_boot_is_tried_again(cluster):
     former = cluster.primary
     observer = next(each for each in cluster.nodes if each is not former)
@@ -139,7 +167,8 @@ def test_nothing_is_copied_onto_a_missing_mount(cluster):
         mark = machine.log.mark()
         machine.run(f"mount -t tmpfs -o uid=$(id -u postgres),mode=700 none {path}")
         kill_server(cluster, machine)
-        wait_for_activity(cluster, cluster.primary, "missing or empty")
+        wait_for_activity(cluster, cluster.primary, "missing or empty" if path.endswith("wal") else "is now on")
+        assert machine.call("/etc/pgtorii/rejoin --rebuild --discard-data").returncode == 3
         assert machine.run(f"ls -A {path}; umount {path}") == ""
         wait_for_streaming(cluster, machine, mark)
 
@@ -163,9 +192,14 @@ def test_random_faults_need_no_person(cluster):
         kill_server(cluster, machine)
         time.sleep(2)
 
+    def erase(machine: Machine) -> None:
+        if machine is not cluster.primary:
+            empty_data_directory(cluster, machine)
+        time.sleep(2)
+
     with cluster.under_load() as writers:
         for number in range(FAULT_COUNT):
-            fault = dice.choice((flap, reboot, kill)) if number else flap
+            fault = dice.choice((flap, reboot, kill, erase)) if number else flap
             machine = dice.choice((cluster.primary, *cluster.nodes)) if number else cluster.primary
             print(f"PGTORII_SEED={SEED}, fault {number}: {fault.__name__} of {machine.name}")
             fault(machine)

@@ -1,6 +1,7 @@
 #include "admin/rejoin/supervisor.hpp"
 
 #include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/storage_map.hpp"
 #include "admin/rejoin/unit_control.hpp"
 
 #include <catch2/catch.hpp>
@@ -20,6 +21,7 @@ struct simulated_host final : supervised_host {
     host_facts observe() override
     {
         host_facts facts{.condition = condition, .is_standby = is_standby};
+        facts.is_primary = !is_standby;
         facts.is_left_alone = is_left_alone;
         if (!has_quorum) return facts;
         facts.primary = is_named_primary ? named_primary::this_server : named_primary::other_server;
@@ -62,11 +64,20 @@ struct simulated_host final : supervised_host {
 
     void start() override
     {
-        require_failed_server();
-        REQUIRE(is_standby);
+        REQUIRE((condition == server_condition::failed && !is_left_alone));
+        REQUIRE((is_standby || std::exchange(is_start_permitted, false)));
         if (!can_start) throw failure{"systemctl failed"};
         condition = server_condition::running;
     }
+
+    bool ask_to_start() override
+    {
+        REQUIRE((condition == server_condition::failed && !is_standby));
+        is_start_permitted = has_quorum && is_named_primary && !is_failover_running;
+        return is_start_permitted;
+    }
+
+    void restart() override { FAIL("no restart was requested"); }
 
     void announce(const problems::supervisor_activity& now) override { activity = now; }
 
@@ -119,6 +130,7 @@ struct simulated_host final : supervised_host {
     bool is_failover_running = false;
     bool is_left_alone = false;
     bool is_detached_during_rejoin = false;
+    bool is_start_permitted = false;
     int rejoin_count = 0;
     problems::supervisor_activity activity;
 };
@@ -141,8 +153,10 @@ TEST_CASE("The supervisor harms nothing during random faults, and repairs the se
         host.is_left_alone = host.is_failover_running = host.is_detached_during_rejoin = false;
         const auto before = host.condition;
         host.run(*loop, 2 * supervisor::retry_delay_max + supervisor::stall_grace);
-        if (before == server_condition::stopped || host.is_named_primary) {
+        if (before == server_condition::stopped) {
             REQUIRE(host.condition == before);
+        } else if (host.is_named_primary) {
+            REQUIRE((host.condition == server_condition::running && !host.is_standby));
         } else if (host.is_refused &&
                    (host.needs_repair || !host.is_standby || before == server_condition::failed)) {
             REQUIRE(host.activity.state == supervisor_state::needs_person);
@@ -188,6 +202,24 @@ TEST_CASE("The supervisor starts a standby without a quorum")
     supervisor loop{host};
     host.run(loop, 1s);
     CHECK(host.condition == server_condition::running);
+}
+
+TEST_CASE("A primary is restarted on request only while failover is paused")
+{
+    host_facts facts{.is_primary = true, .is_restart_requested = true};
+    CHECK(next_step(facts) == supervision_step::rest);
+    facts.is_left_alone = true;
+    CHECK(next_step(facts) == supervision_step::restart);
+}
+
+TEST_CASE("A directory belongs to the last mount on its longest prefix")
+{
+    constexpr std::string_view table = "a /data xfs rw 0 0\nb / ext4 rw 0 0\nc /data/w\\040al xfs rw 0 0\n"
+                                       "d /data/w\\040al tmpfs rw 0 0\n";
+    CHECK(mount_of(table, "/database") == "/ (ext4)");
+    CHECK(mount_of(table, "/data") == "/data (xfs)");
+    CHECK(mount_of(table, "/data/main") == "/data (xfs)");
+    CHECK(mount_of(table, "/data/w al/15") == "/data/w\\040al (tmpfs)");
 }
 
 TEST_CASE("A unit's state tells a failed start from a later failure")

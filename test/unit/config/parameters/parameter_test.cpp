@@ -205,7 +205,7 @@ TEST_CASE("Our own parameters follow those of Pgpool-II in each section")
         CHECK(std::ranges::is_sorted(part.rows, {}, &parameter::is_ours));
         own_count += std::ranges::count(part.rows, true, &parameter::is_ours);
     }
-    CHECK(own_count == 137);
+    CHECK(own_count == 138);
     const settings values;
     CHECK(values.query_wait_timeout == std::chrono::minutes(2));
     CHECK(values.analyze_bytes_max == 65536);
@@ -232,7 +232,7 @@ TEST_CASE("Rows are complete")
             CHECK(row.get(values, index) == held);
         }
     });
-    CHECK(count == 203 + 137);
+    CHECK(count == 203 + 138);
 }
 
 TEST_CASE("No two rows write to the same member")
