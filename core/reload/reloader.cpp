@@ -5,6 +5,7 @@
 #include "config/pgbouncer/main_file.hpp"
 #include "core/base/scope_exit.hpp"
 #include "core/reload/login_files.hpp"
+#include "core/runtime/control/background_job.hpp"
 #include "core/runtime/log/log.hpp"
 #include "core/runtime/tls/tls_loading.hpp"
 #include "ha/patroni/patroni_api.hpp"
@@ -12,6 +13,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <future>
 #include <utility>
 
 namespace pgtorii::core {
@@ -97,25 +99,44 @@ reloader::reloader(runtime::executor home, startup_files first, const settings_p
 {
 }
 
-reloader::candidate reloader::read() const
+reloader::candidate reloader::read(const command_line& call, const config::config_file& applied,
+                                   const config::settings& running, const login_rules_ptr& login)
 {
-    candidate fresh{.file = config::read_main_file(invocation_.config_file)};
-    config::check_reload(fresh.file, applied_, *settings_);
-    check_new_patroni_urls(fresh.file, *settings_);
+    candidate fresh{.file = config::read_main_file(call.config_file)};
+    config::check_reload(fresh.file, applied, running);
+    check_new_patroni_urls(fresh.file, running);
     if (fresh.file.loaded.has_errors()) return fresh;
     fresh.secrets = digest_secret_files(
-        fresh.file, config::reload(*settings_, fresh.file.loaded.values).values, invocation_);
-    fresh.wanted = completed_settings(fresh.file, invocation_, settings_.get());
-    fresh.merged = config::reload(*settings_, fresh.wanted);
-    if (login_)
+        fresh.file, config::reload(running, fresh.file.loaded.values).values, call);
+    fresh.wanted = completed_settings(fresh.file, call, &running);
+    fresh.merged = config::reload(running, fresh.wanted);
+    if (login)
         fresh.login =
-            load_login_rules(fresh.merged.values, login_files_of(invocation_, fresh.file), login_);
+            load_login_rules(fresh.merged.values, login_files_of(call, fresh.file), login);
     return fresh;
+}
+
+/// Uses another thread, so that a pause or a shutdown takes effect while large files are read.
+awaitable<reloader::candidate> reloader::read_in_background() const
+{
+    const auto task = std::make_shared<std::packaged_task<candidate()>>(
+        [call = invocation_, applied = applied_, running = settings_, login = login_] {
+            return read(call, applied, *running, login);
+        });
+    auto result = task->get_future();
+    const auto work = [task] {
+        (*task)();
+        return true;
+    };
+    runtime::background_job<bool> job{home_, work};
+    while (!job.is_over()) co_await job.wait(clock::time_point::max());
+    if (!job.take()) work();  // no thread could be started
+    co_return result.get();
 }
 
 config::load_outcome reloader::preview() const
 {
-    auto fresh = read();
+    auto fresh = read(invocation_, applied_, *settings_, login_);
     auto& file = fresh.file.loaded;
     file.values = std::move(fresh.wanted);
     if (auto error = redacted_error(fresh.login)) file.diagnostics.push_back(std::move(*error));
@@ -140,7 +161,7 @@ awaitable<reload_result> reloader::run()
     const scope_exit release{[this] { unlock(); }};
     log_reload(message_level::log, "reload config files.");
     co_await run_refresh_command(next_refresh_command(applied_, *settings_));
-    auto fresh = read();
+    auto fresh = co_await read_in_background();
     auto result = report(fresh);
     const auto diagnostics = fresh.file.loaded.diagnostics;
     if (!command_failure_.empty()) {

@@ -67,7 +67,9 @@ private:
 
     runtime::awaitable<> lock();
     void unlock();
-    candidate read() const;
+    static candidate read(const command_line& call, const config::config_file& applied,
+                          const config::settings& running, const login_rules_ptr& login);
+    runtime::awaitable<candidate> read_in_background() const;
     reload_result report(const candidate& fresh) const;
     runtime::awaitable<ha::outcome> install(settings_ptr settings, login_rules_ptr login);
     void log_rejection(const candidate& fresh) const;

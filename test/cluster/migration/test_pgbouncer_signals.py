@@ -119,20 +119,42 @@ def test_a_console_command_does_not_overtake_a_signal(cluster):
         proxy.signal(signal.SIGINT)
 
 
+@contextlib.contextmanager
+def slow_reload(proxy: Proxy):
+    """The reload reads an included pipe, and so lasts until the end of the block."""
+    pipe, mark, text = proxy.ini.parent / "pipe", proxy.log.mark(), proxy.ini.read_text()
+    os.mkfifo(pipe)
+    proxy.ini.write_text(f"{text}%include {pipe}\n")
+    os.kill(proxy.process.pid, signal.SIGHUP)
+    with pipe.open("w"):
+        yield
+    proxy.log.wait_for("reload is complete", mark)
+    proxy.ini.write_text(text)
+    pipe.unlink()
+
+
 def test_signals_during_a_reload_keep_their_order(cluster):
     pause, resume = signal.SIGUSR1, signal.SIGUSR2
     with running(cluster) as proxy, proxy.client("pgbouncer") as console:
-        # The reload waits until the test writes this file.
-        included = proxy.ini.parent / "included.ini"
-        os.mkfifo(included, 0o666)
-        proxy.ini.write_text(proxy.ini.read_text() + f"%include {included}\n")
         for order in ((resume, pause), (resume, pause, resume), (pause, resume, pause), (pause, resume)):
-            os.kill(proxy.process.pid, signal.SIGHUP)
-            with included.open("w"):
+            with slow_reload(proxy):
                 for each in order:
                     proxy.deliver(each)
             assert ("paused", "yes" if order[-1] == pause else "no") in console.query("SHOW STATE").rows, order
         proxy.signal(signal.SIGINT)
+
+
+def test_a_pause_or_a_shutdown_does_not_wait_for_a_reload(cluster):
+    with running(cluster) as proxy, proxy.client() as held, proxy.client(), slow_reload(proxy):
+        proxy.signal(signal.SIGUSR1, "pausing all databases")
+        with proxy.client("pgbouncer") as console:
+            console.query("SHOW CLIENTS")  # every worker has learned of the pause when it answers
+        held.send(wire.query("SELECT 1"))
+        proxy.wait_for_waiting_client()
+        proxy.signal(signal.SIGTERM)
+        proxy.deliver(signal.SIGUSR2)
+        assert held.answer(until="E").error["C"] == "57P01"
+        assert "resuming" not in proxy.log.since()
 
 
 def test_a_shutdown_serves_a_client_that_has_not_sent_its_startup_message(cluster):
