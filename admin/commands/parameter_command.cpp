@@ -147,6 +147,7 @@ awaitable<> parameter_command::set(value_map values, bool tries_restart)
         throw parameter_error{"could not record the new values: " + cause,
                               "\"pgtorii set-parameter\" shows whether they were committed."};
     }
+    co_await trial.keep();
     co_await distribute(primary);
 }
 

@@ -15,7 +15,7 @@ using parameters::value_map;
 using runtime::awaitable;
 
 std::vector<restart_stage> plan_restarts(const value_map& recorded, const value_map& running,
-                                         bool has_standbys)
+                                         bool has_standbys, bool has_restart_command)
 {
     using enum restart_stage;
     bool raises = false;
@@ -26,7 +26,8 @@ std::vector<restart_stage> plan_restarts(const value_map& recorded, const value_
         lowers = lowers || limit_of(recorded, name) < limit_of(running, name);
     }
     if (!has_standbys) return {primary};
-    if (!lowers) return {standbys, switchover};
+    // With restart_command, a switchover is refused if the old primary has a lower limit.
+    if (!lowers) return {standbys, raises && has_restart_command ? primary : switchover};
     return raises ? std::vector{standbys, primary, standbys} : std::vector{primary, standbys};
 }
 
@@ -42,7 +43,8 @@ awaitable<std::vector<std::string>> rolling_restart::run(bool is_dry_run)
     site_.require_no_problems();
     co_await read_primary();
     const auto stages =
-        plan_restarts(sync_.recorded(), sync_.primary().running, !site_.standbys().empty());
+        plan_restarts(sync_.recorded(), sync_.primary().running, !site_.standbys().empty(),
+                      !site_.settings().restart_command.empty());
     // Otherwise a blocking session would be found only after the standbys' restarts.
     if (stages.back() == restart_stage::switchover)
         site_.post("/api/switchover", {{"dry_run", true}});
@@ -84,6 +86,7 @@ awaitable<> rolling_restart::restart_standbys()
             throw parameter_error{"the primary has changed", "Run the command again."};
         co_await update(node);
         server_restart standby{site_, node};
+        co_await standby.cover_pending(sync_.recorded());
         co_await standby.restart();
     }
 }
@@ -97,6 +100,7 @@ awaitable<> rolling_restart::restart_primary()
                   [](const auto& each) { return !parameters::is_standby_limit(each.first); });
     server_restart primary{site_, node};
     co_await primary.try_values(limits);
+    co_await primary.cover_pending(sync_.recorded());
     co_await primary.restart();
     co_await read_primary();
 }

@@ -14,7 +14,8 @@ enum class restart_stage : std::uint8_t { standbys, switchover, primary };
 /// Orders the restarts so that no standby ever has a lower limit than the primary. `running` has
 /// the primary's limits.
 std::vector<restart_stage> plan_restarts(const parameters::value_map& recorded,
-                                         const parameters::value_map& running, bool has_standbys);
+                                         const parameters::value_map& running, bool has_standbys,
+                                         bool has_restart_command);
 
 /// `pgtorii restart-servers`. The functions throw parameter_error.
 class rolling_restart {

@@ -37,6 +37,7 @@ awaitable<> server_restart::store_and_log_in(value_map values)
         const auto old = before.stored.find(name);
         undo_[name] = old == before.stored.end() ? std::nullopt : std::optional{old->second};
     }
+    co_await write_undo_file();
     co_await server_.store(changes);
     auto after = co_await server_.read_state();
     for (const auto& name : std::views::keys(values)) {
@@ -57,6 +58,31 @@ awaitable<> server_restart::store_and_log_in(value_map values)
         throw parameter_error{
             fmt::format("no session can start with the new values: {}", error.what())};
     }
+}
+
+awaitable<> server_restart::cover_pending(value_map recorded)
+{
+    const auto state = co_await server_.read_state();
+    const auto running = co_await server_.ask_pairs(
+        "SELECT lower(name), setting FROM pg_settings WHERE pending_restart");
+    for (const auto& [name, value] : running) {
+        if (!recorded.contains(name) || !state.stored.contains(name)) continue;
+        undo_.try_emplace(name, value);
+        tried_[name] = state.stored.at(name);
+    }
+    co_await write_undo_file();
+}
+
+awaitable<> server_restart::write_undo_file()
+{
+    if (site_.has_supervisors())
+        co_await server_.write_file(parameters::undo_file_name, parameters::undo_query(undo_));
+}
+
+awaitable<> server_restart::keep()
+{
+    undo_.clear();
+    return write_undo_file();
 }
 
 awaitable<> server_restart::restart()
@@ -80,48 +106,50 @@ awaitable<> server_restart::restart_out_of_service()
         site_.post(node_path + "detach", {{"gracefully", true}});
     else
         site_.post("/api/failover/pause");
-    const bool is_taken = co_await request_restart();
-    if (is_taken) co_await await_start(before.start_time);
+    const auto obstacle = co_await request_restart();
+    auto after = before;
+    if (obstacle.empty()) after = co_await await_start(before.start_time);
     // A failover must not follow the restart, so each server is probed before it may begin.
     site_.post("/api/barrier");
     if (!before.is_standby) site_.await_primary(node);
     site_.post(before.is_standby ? node_path + "attach" : "/api/failover/resume");
-    if (!is_taken)
-        throw parameter_error{fmt::format("the supervisor of {} does not respond", label),
-                              "Start pgtorii-rejoin.service on its host."};
+    if (!obstacle.empty())
+        throw parameter_error{fmt::format("{} was not restarted: {}", label, obstacle),
+                              "Check pgtorii-rejoin.service, and the disk space, on its host."};
     site_.await_recovery(node, servers);
-    const auto after = co_await server_.read_state();
     if (const auto undone = parameters::changes_between(after.stored, tried_); !undone.empty())
         throw parameter_error{
             fmt::format("{} did not start with the new value of {}", label,
                         fmt::join(std::views::keys(undone), ", ")),
-            "It runs with its previous values again. Its server log has the cause."};
+            "It runs with its previous values again, and its server log has the cause. If "
+            "\"pgtorii set-parameter\" lists the new value, set another one now."};
 }
 
-/// Returns false if no supervisor has taken the request.
-awaitable<bool> server_restart::request_restart()
+/// Returns why no supervisor has taken the request; empty if one has.
+awaitable<std::string> server_restart::request_restart()
 {
     constexpr auto timeout = 20s;
-    co_await server_.write_file(parameters::undo_file_name, parameters::undo_query(undo_));
-    co_await server_.write_file(parameters::restart_file_name,
-                                "SELECT split_part(pg_read_file('postmaster.pid'), chr(10), 1)");
     const auto is_pending = fmt::format("SELECT (pg_stat_file('{}', true)).size IS NOT NULL",
                                         parameters::restart_file_name);
+    bool is_written = false;
     try {
+        co_await server_.write_file(
+            parameters::restart_file_name,
+            "SELECT split_part(pg_read_file('postmaster.pid'), chr(10), 1)");
+        is_written = true;
         for (const auto until = clock::now() + timeout; clock::now() < until;) {
             const auto answer = co_await server_.ask(is_pending);
-            if (answer == "f") co_return true;
+            if (answer == "f") co_return std::string{};
             co_await server_.sleep(100ms);
         }
-        for (const auto* const name : {parameters::restart_file_name, parameters::undo_file_name})
-            co_await server_.write_file(name, parameters::undo_query({}));
-        co_return false;
-    } catch (const parameter_error&) {
-        co_return true;  // the shutdown has ended the session
+        co_await server_.write_file(parameters::restart_file_name, "SELECT 1 WHERE false");
+        co_return "its supervisor does not respond";
+    } catch (const parameter_error& error) {
+        co_return is_written ? "" : error.what();  // the shutdown ends the session
     }
 }
 
-awaitable<> server_restart::await_start(std::string earlier_start)
+awaitable<parameters::server_state> server_restart::await_start(std::string earlier_start)
 {
     std::string cause = "it has not stopped";
     for (const auto until = clock::now() + 10min; clock::now() < until;) {
@@ -129,7 +157,7 @@ awaitable<> server_restart::await_start(std::string earlier_start)
         server_.disconnect();
         try {
             const auto state = co_await server_.read_state();
-            if (state.start_time != earlier_start) co_return;
+            if (state.start_time != earlier_start) co_return state;
         } catch (const parameter_error& error) {
             cause = error.what();
         }
@@ -158,7 +186,7 @@ awaitable<> server_restart::undo()
     try {
         co_await server_.store(undo_);
         co_await server_.reload();
-        undo_.clear();
+        co_await keep();
     } catch (const parameter_error& error) {
         site_.tell(fmt::format("WARNING:  could not restore the previous value of {}: {}",
                                fmt::join(std::views::keys(undo_), ", "), error.what()));

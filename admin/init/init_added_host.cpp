@@ -8,12 +8,16 @@
 #include "config/text/secret_file.hpp"
 #include "config/text/text.hpp"
 #include "core/options/command_line.hpp"
+#include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <grp.h>
 #include <ostream>
+#include <pwd.h>
 #include <set>
+#include <sys/stat.h>
 
 namespace pgtorii::admin::init {
 namespace {
@@ -28,13 +32,17 @@ std::string operand_after(std::string_view text, std::string_view label)
     return std::string{text.substr(0, text.find_first_of(" \n"))};
 }
 
-file_access access_of(const fs::path& file)
+/// Returns the options with which install(1) reproduces the file's mode, owner and group.
+std::string mode_options_of(const fs::path& file)
 {
-    const auto mode = fs::status(file).permissions();
-    const auto has = [mode](fs::perms wanted) { return (mode & wanted) != fs::perms::none; };
-    if (has(fs::perms::owner_exec) && has(fs::perms::others_read)) return file_access::script;
-    if (has(fs::perms::others_read)) return file_access::world_readable;
-    return has(fs::perms::group_read) ? file_access::service : file_access::owner;
+    struct stat status{};
+    const auto* const owner =
+        ::stat(file.c_str(), &status) == 0 ? ::getpwuid(status.st_uid) : nullptr;
+    const auto* const group = owner ? ::getgrgid(status.st_gid) : nullptr;
+    if (!group)
+        throw failure{fmt::format("could not find the owner and group of {}", file.string())};
+    return fmt::format("-m {:o} -o {} -g {}", status.st_mode & 0777, ha::shell_word(owner->pw_name),
+                       ha::shell_word(group->gr_name));
 }
 
 class added_host {
@@ -104,7 +112,8 @@ private:
         const auto file = config::read_secret_file(path, bytes_max);
         if (file.failure != 0)
             throw failure{fmt::format("could not read {}: run the command as root", path.string())};
-        files_.push_back({name, config::secret{file.bytes.view()}, access_of(path)});
+        files_.push_back({name, config::secret{file.bytes.view()}, file_access::owner});
+        what_.modes[name] = mode_options_of(path);
         if (fs::is_symlink(path) && (name == copied_ca_name || name == copied_crl_name))
             what_.originals[name] = fs::read_symlink(path);
         if (name != "rejoin") return;

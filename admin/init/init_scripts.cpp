@@ -213,9 +213,12 @@ std::string install_script(const host_installation& what, std::span<const new_fi
     if (!what.unit.empty()) text += fmt::format(systemd_unit_check_script, what.unit);
     text += fmt::format("\nmkdir -p {}\n", core::own_directory);
     for (const auto& each : files) {
+        const auto mode = what.modes.find(each.name);
+        const auto options = mode == what.modes.end() ? install_options(each.access)
+                                                      : std::string_view{mode->second};
         const auto original = what.originals.find(each.name);
         text += original == what.originals.end()
-                    ? fmt::format("put {} {}\n", install_options(each.access), each.name)
+                    ? fmt::format("put {} {}\n", options, each.name)
                     : fmt::format(link_or_copy_script, etc(), fmt::arg("name", each.name),
                                   fmt::arg("original", ha::shell_word(original->second)));
     }

@@ -22,6 +22,8 @@ struct host_installation {
     bool copies_data = false;
     /// For a file that is a copy: its original, to which a link is preferred.
     std::map<std::string, std::string> originals{};
+    /// For a file whose mode and owner are not those of its file_access: the options of install.
+    std::map<std::string, std::string> modes{};
 };
 
 host_installation installation_of(const plan& setup, const site_host& host);

@@ -60,7 +60,6 @@ bool undo_trial(const fs::path& directory)
     const auto undo = read_undo_file(directory);
     const auto file = directory / "postgresql.auto.conf";
     if (!undo.empty()) replace_file(file, with_changes(read_bytes(file), undo));
-    fs::remove(directory / parameters::undo_file_name);
     return !undo.empty();
 }
 

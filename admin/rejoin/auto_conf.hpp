@@ -13,7 +13,8 @@ namespace pgtorii::admin::rejoin {
 ha::conninfo_options adopt_parameters(const local_server& server, const primary_facts& primary,
                                       bool is_dry_run, std::ostream& out);
 
-/// Puts back the values from before a trial. Returns false if there is no trial.
+/// Puts back the values from before a trial. Returns false if there is no trial. Its file stays,
+/// so that adopt_parameters() leaves them alone at the next start.
 bool undo_trial(const fs::path& directory);
 
 }  // namespace pgtorii::admin::rejoin

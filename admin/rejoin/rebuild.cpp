@@ -123,9 +123,18 @@ bool rebuild::needs_copy(const primary_facts& primary) const
 {
     const auto& directory = server_.directory;
     const auto bin = find_programs(opts_, {}, primary.major);
-    if (server_.is_empty() || fs::exists(server_.unfinished_copy_mark())) return true;
+    if (fs::exists(server_.unfinished_copy_mark())) return true;
+    if (server_.is_empty()) {
+        if (!opts_.discards_data) server_.storage().require_unused_targets();
+        return true;
+    }
     const auto version = read_bytes(directory / "PG_VERSION");
-    if (parse_journal(version)) return false;
+    if (const auto earlier_run = parse_journal(version)) {
+        if (opts_.copy_command.empty()) return false;
+        if (opts_.discards_data || earlier_run->condition == data_condition::unusable) return true;
+        throw refusal{"an earlier run was interrupted",
+                      "Finish it without --copy-command, or use --discard-data."};
+    }
     if (!version.empty() && std::atoi(version.c_str()) != primary.major)
         throw refusal{fmt::format("\"{}\" is not a data directory of PostgreSQL {}",
                                   directory.c_str(), primary.major)};
@@ -143,12 +152,23 @@ bool rebuild::needs_copy(const primary_facts& primary) const
                   "If nobody needs it, use --discard-data."};
 }
 
-/// Gives the server the primary's ALTER SYSTEM settings, except those of its host.
-void rebuild::inherit_settings(const std::string& auto_conf, const std::string& own) const
+/// Returns the ALTER SYSTEM settings that describe this host, and not its former data.
+std::string rebuild::own_settings() const
 {
-    const auto is_shared = [](const std::string& name) { return !belongs_to_host(name); };
+    if (fs::exists(server_.unfinished_copy_mark()))
+        return read_bytes(server_.unfinished_copy_mark());
+    return without_settings(
+        read_bytes(server_.directory / "postgresql.auto.conf"), [](const std::string& name) {
+            return !belongs_to_host(name) || name.starts_with("recovery_target") ||
+                   name == "promote_trigger_file" || name == "primary_conninfo";
+        });
+}
+
+/// Gives the server the primary's ALTER SYSTEM settings, except those of its host.
+void rebuild::inherit_settings(const std::string& auto_conf) const
+{
     replace_file(server_.directory / "postgresql.auto.conf",
-                 without_settings(auto_conf, belongs_to_host) + without_settings(own, is_shared));
+                 without_settings(auto_conf, belongs_to_host) + own_settings());
 }
 
 void rebuild::prepare_base_backup(const primary_facts& primary, const std::string& auto_conf) const
@@ -157,7 +177,7 @@ void rebuild::prepare_base_backup(const primary_facts& primary, const std::strin
     server_.storage().restore_links();
     for (const auto* const name : {"pg_wal", "pg_tblspc"})
         create_directory_durably(directory / name);
-    inherit_settings(auto_conf, read_bytes(directory / "postgresql.auto.conf"));
+    inherit_settings(auto_conf);
     const auto settings = read_server_settings(find_programs(opts_, {}, primary.major),
                                                {"-D", opts_.directory}, primary.major, false);
     const auto saved = make_dated_directory(server_.save_directory, {});
@@ -178,12 +198,16 @@ void rebuild::prepare_base_backup(const primary_facts& primary, const std::strin
 void rebuild::run_copy_command(const primary_facts& primary, const std::string& auto_conf) const
 {
     const auto& directory = server_.directory;
-    const auto own = read_bytes(directory / "postgresql.auto.conf");
     create_directory_durably(server_.save_directory);
-    replace_file(server_.unfinished_copy_mark(), {});
+    replace_file(server_.unfinished_copy_mark(), own_settings());
+    server_.storage().restore_links();
     remove_data_files(directory, primary.version_directory);
     for (const auto& each : entries_of(directory)) {
         const auto name = each.filename().string();
+        // A link or a mount point stays, so that the WAL keeps its file system.
+        if (std::error_code in_use; name == "pg_wal" && !fs::is_symlink(each))
+            fs::remove(each, in_use);
+        if (name == "pg_wal") continue;
         if (is_cluster_path(name, {}) || name == "postgresql.auto.conf" ||
             name == "postmaster.opts")
             fs::remove_all(each);
@@ -204,7 +228,15 @@ void rebuild::run_copy_command(const primary_facts& primary, const std::string& 
     const auto is_replaced = [&](const std::string& name) {
         return name == "restore_command" && !restored.empty();
     };
-    inherit_settings(without_settings(auto_conf, is_replaced) + restored, own);
+    inherit_settings(without_settings(auto_conf, is_replaced) + restored);
+    const auto settings = read_server_settings(find_programs(opts_, {}, primary.major),
+                                               {"-D", opts_.directory}, primary.major, false);
+    // With a recovery target from another file, the standby could promote itself.
+    const auto file = directory / "postgresql.auto.conf";
+    for (const auto* const name : recovery_targets) {
+        if (settings.contains(name))
+            replace_file(file, with_settings(read_bytes(file), {{name, ""}}));
+    }
 }
 
 }  // namespace pgtorii::admin::rejoin

@@ -17,7 +17,7 @@ struct configured_server {
 
     /// Returns true if the data directory is missing, or has nothing of a database cluster.
     bool is_empty() const;
-    /// This file exists while --copy-command has not succeeded.
+    /// This file exists while --copy-command has not succeeded. It holds the host's own settings.
     fs::path unfinished_copy_mark() const { return save_directory / "unfinished-copy"; }
     storage_map storage() const { return {directory, save_directory}; }
 };
@@ -43,7 +43,8 @@ private:
     bool needs_copy(const primary_facts& primary) const;
     void prepare_base_backup(const primary_facts& primary, const std::string& auto_conf) const;
     void run_copy_command(const primary_facts& primary, const std::string& auto_conf) const;
-    void inherit_settings(const std::string& auto_conf, const std::string& own) const;
+    void inherit_settings(const std::string& auto_conf) const;
+    std::string own_settings() const;
 
     const options& opts_;
     configured_server server_;

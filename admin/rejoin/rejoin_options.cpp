@@ -22,7 +22,7 @@ Options:
       --allow-basebackup       replace the data with a base backup if nothing less works
       --discard-newer          proceed even if this server may have newer data than the primary
       --rebuild                also copy the primary into an empty directory, or over an unused cluster
-      --discard-data           with --rebuild: delete the present data first, whatever it is
+      --discard-data           with --rebuild: delete the present data first, even another cluster's
       --copy-command=COMMAND   with --rebuild: restore a backup into $PGDATA instead of running pg_basebackup
       --bindir=DIR             directory of PostgreSQL's programs (default: found automatically)
       --save-dir=DIR           where WAL and other files are saved (default: DATADIR.rejoin)

@@ -134,9 +134,12 @@ bool rejoiner::provide_data()
 {
     const auto server = find_configured_server(opts_);
     // An interrupted run may have moved the configuration files away.
-    if (!server && opts_.rebuilds && !parse_journal(read_bytes(opts_.directory / "PG_VERSION")))
+    const bool can_resume = opts_.copy_command.empty() && !server && opts_.rebuilds &&
+                            parse_journal(read_bytes(opts_.directory / "PG_VERSION"));
+    if (!server && opts_.rebuilds && !can_resume)
         throw failure{fmt::format("\"{}\" has no valid postgresql.conf", opts_.directory.c_str()),
-                      "Create the cluster first, with pg_createcluster or initdb."};
+                      "Create the cluster first, with pg_createcluster or initdb. Finish an "
+                      "interrupted run without --copy-command."};
     if (!server) return true;
     std::error_code inaccessible;
     if (!opts_.rebuilds && fs::exists(server->unfinished_copy_mark(), inaccessible)) {

@@ -1,5 +1,6 @@
 #include "admin/rejoin/storage_map.hpp"
 
+#include "admin/rejoin/cluster_files.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/standby_settings.hpp"
 #include "config/text/text.hpp"
@@ -90,6 +91,21 @@ void storage_map::require_mounts() const
                 fmt::format("\"{}\" was on the file system {}, but is now on {}", location.c_str(),
                             recorded, present),
                 fmt::format("Mount it. If the change is intended, remove \"{}\".", file_.c_str())};
+    }
+}
+
+void storage_map::require_unused_targets() const
+{
+    for (const auto& entry : entries_) {
+        if (!entry.first.starts_with(link_prefix)) continue;
+        const auto location = location_of(entry.first.substr(link_prefix.size()));
+        for (const auto& each : entries_of(location)) {
+            if (each.filename().string().starts_with("PG_") ||
+                is_cluster_path("pg_wal" / each.filename(), {}))
+                throw refusal{
+                    fmt::format("the data directory is empty, but \"{}\" is not", location.c_str()),
+                    "If nobody needs those files, use --rebuild --discard-data."};
+        }
     }
 }
 

@@ -24,6 +24,9 @@ public:
     void update();
     /// Throws `refusal` if one of the directories is on another file system now.
     void require_mounts() const;
+    /// Throws `refusal` if the target of a link still has WAL or data files. They may belong to a
+    /// data directory that was moved away.
+    void require_unused_targets() const;
     /// Creates the links to pg_wal and the tablespaces again, in an emptied data directory.
     void restore_links() const;
 

@@ -235,6 +235,7 @@ void systemd_host::stop()
 void systemd_host::start()
 {
     unit_.start();
+    if (!directory_.empty()) fs::remove(directory_ / parameters::undo_file_name);
 }
 
 bool systemd_host::ask_to_start()
@@ -255,7 +256,6 @@ void systemd_host::restart()
              << std::flush;
         start();
     }
-    fs::remove(directory_ / parameters::undo_file_name);
 }
 
 void systemd_host::announce(const problems::supervisor_activity& activity)

@@ -58,10 +58,11 @@ std::string plan_runner::restart_obstacle(int node)
             (each.is_writable() || known.was_abandoned || known.state == node_state::false_primary))
             return fmt::format("Node {} may be a primary.", each.id());
     }
-    // Otherwise a primary that never starts could postpone the failover again and again.
+    // A person may be about to promote it, and a primary that never starts must not postpone the
+    // failover again and again.
     const bool has_successor = choose_candidate(record_, observed_, rules(), false).node >= 0 ||
                                choose_wal_transfer(record_, observed_, rules(), false).to >= 0;
-    return has_successor && may_replace_primary() ? "A standby can replace it." : "";
+    return has_successor ? "A standby can replace it." : "";
 }
 
 void plan_runner::expire_restart()

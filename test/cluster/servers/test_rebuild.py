@@ -4,6 +4,7 @@ import shutil
 import subprocess
 
 import harness
+from rejoining import write_private
 from test_rejoin import Cluster, Server
 
 
@@ -74,10 +75,29 @@ def test_an_interrupted_copy_cannot_start_and_is_resumed():
         backup = (f'{cluster.programs}/pg_basebackup -c fast -N -D "$PGDATA.backup" -h {cluster.directory}'
                   f' -p {cluster.old.port} -U postgres')
         restore = 'cp -an "$PGDATA.backup/." "$PGDATA"; touch "$PGDATA/recovery.signal"'
+        server.configure(recovery_target="immediate", recovery_target_action="promote", cluster_name="own")
         failed = cluster.rejoin(server, "--rebuild", "--discard-data", f"--copy-command={backup}; {restore}; false")
         assert failed.status == 3, failed.text
         cluster.assert_untouched(server, 3, "has not finished", "--allow-basebackup")
         assert_rebuilds(cluster, f"--copy-command={restore}")
+        assert "cluster_name = 'own'" in (server.directory / "postgresql.auto.conf").read_text()
+
+
+def test_the_wal_of_a_directory_that_was_moved_away_is_kept():
+    with prepared() as cluster:
+        server, wal = cluster.new, cluster.directory / "wal"
+        (server.directory / "pg_wal").rename(wal)
+        empty(server)
+        saved = server.directory.with_suffix(".rejoin")
+        saved.mkdir()
+        shutil.chown(saved, server.directory.owner())
+        write_private(saved / "storage", f"link:pg_wal={wal}")
+        files = sorted(wal.iterdir())
+        for option in ("--allow-basebackup", "--rebuild"):
+            cluster.assert_untouched(server, 3, f'"{wal}" is not', option)
+        assert sorted(wal.iterdir()) == files
+        assert_rebuilds(cluster, "--discard-data")
+        assert (server.directory / "pg_wal").readlink() == wal
 
 
 def test_a_disk_that_is_too_small_is_not_filled():

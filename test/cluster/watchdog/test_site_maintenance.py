@@ -40,12 +40,17 @@ def test_a_value_with_which_no_server_starts_is_undone(cluster):
     running = values_of(cluster, "current_setting('max_connections')")
     with cluster.under_load():
         failed = admin.call("pgtorii set-parameter shared_preload_libraries=absent")
-        assert failed.returncode == 1 and "did not start with the new value" in failed.stderr, failed
+        assert failed.returncode == 1 and "did not start with the new value" in failed.stdout, failed
         assert values_of(cluster, "count(*) FROM pg_file_settings WHERE setting = 'absent'") == ["0"] * 3
         assert "absent" not in admin.run("pgtorii set-parameter")
         cluster.wait_until_healthy()
+        failed = admin.call("pgtorii set-parameter --no-restart shared_preload_libraries=absent"
+                            " && pgtorii restart-servers")
+        assert failed.returncode == 1 and "did not start with the new value" in failed.stdout, failed
+        admin.run("pgtorii set-parameter --no-restart shared_preload_libraries=")
+        cluster.wait_until_healthy()
         failed = admin.call("pgtorii set-parameter max_connections=2 && pgtorii restart-servers")
-        assert failed.returncode == 1 and "did not start with the new value" in failed.stderr, failed
+        assert failed.returncode == 1 and "did not start with the new value" in failed.stdout, failed
     assert values_of(cluster, "current_setting('max_connections')") == running and cluster.primary is primary
     admin.run(f"pgtorii set-parameter max_connections={running[0]}")
     cluster.wait_until_healthy()
@@ -60,7 +65,7 @@ def test_a_lost_host_is_replaced(cluster):
         refused = admin.call("pgtorii restart-servers --json")
         assert refused.returncode == 1 and "error" in json.loads(refused.stdout), refused
         unknown = admin.call("pgtorii init -D site --add-host db4")
-        assert unknown.returncode == 1 and "backend_hostname3 = 'db4'" in unknown.stderr, unknown
+        assert unknown.returncode == 1 and "backend_hostname3 = 'db4'" in unknown.stdout, unknown
         new = cluster.nodes[2] = cluster.add_host(lost.name)
         new.run(f"systemctl start {cluster.unit}")
         write, install = manual_block("pgtorii init -D").split("\n", 1)

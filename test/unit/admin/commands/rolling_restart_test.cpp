@@ -26,7 +26,7 @@ TEST_CASE("Rolling restart: no standby ever runs with a lower limit than the pri
         const auto restart = [](value_map& running, const value_map& stored) {
             for (const auto& [name, value] : stored) running[name] = value;
         };
-        for (const auto stage : plan_restarts(recorded, primary, true)) {
+        for (const auto stage : plan_restarts(recorded, primary, true, seed % 2 == 0)) {
             if (stage == restart_stage::switchover) std::swap(primary, standby);
             if (stage == restart_stage::primary)
                 restart(primary, recorded);
