@@ -72,11 +72,11 @@ def test_an_interrupted_copy_cannot_start_and_is_resumed():
         assert cluster.rejoin(server, "--rebuild", cluster.bindir_wrapping("pg_basebackup", "exit 1")).status == 3
         server.assert_start_fails()
         assert_rebuilds(cluster)
-        backup = (f'{cluster.programs}/pg_basebackup -c fast -N -D "$PGDATA.backup" -h {cluster.directory}'
+        backup = (f'{cluster.programs}/pg_basebackup -c fast -N -D "$PGDATA.backup" -h 127.0.0.1'
                   f' -p {cluster.old.port} -U postgres')
         restore = 'cp -an "$PGDATA.backup/." "$PGDATA"; touch "$PGDATA/recovery.signal"'
         server.configure(recovery_target="immediate", recovery_target_action="promote", cluster_name="own")
-        failed = cluster.rejoin(server, "--rebuild", "--discard-data", f"--copy-command={backup}; {restore}; false")
+        failed = cluster.rejoin(server, "--rebuild", "--discard-data", f"--copy-command={backup} && {restore}; false")
         assert failed.status == 3, failed.text
         cluster.assert_untouched(server, 3, "has not finished", "--allow-basebackup")
         assert_rebuilds(cluster, f"--copy-command={restore}")
