@@ -18,8 +18,8 @@ def empty(server: Server) -> None:
 def reinitialize(cluster: Cluster, server: Server) -> None:
     files = {name: (server.directory / name).read_text() for name in ("postgresql.conf", "pg_hba.conf")}
     shutil.rmtree(server.directory)
-    initdb = harness.start_process([cluster.programs / "initdb", "-NU", "postgres", "-A", "trust", "-D", server.directory],
-                                   cluster.directory / "initdb.log", as_owner=True)
+    command = [cluster.programs / "initdb", "-NU", "postgres", "-A", "trust", "-D", server.directory]
+    initdb = harness.start_process(command, cluster.directory / "initdb.log", as_owner=True)
     assert harness.wait_for_end(initdb) == 0
     for name, text in files.items():
         (server.directory / name).write_text(text)
@@ -105,7 +105,7 @@ def test_a_disk_that_is_too_small_is_not_filled():
         server = cluster.new
         empty(server)
         # The small file system exists only for this one command.
-        script = ('cp -a "$0" "$0.files" && mount -t tmpfs -o size=4m none "$0" && cp -a "$0.files/." "$0" && exec "$@"')
+        script = 'cp -a "$0" "$0.files" && mount -t tmpfs -o size=4m none "$0" && cp -a "$0.files/." "$0" && exec "$@"'
         if subprocess.run(["unshare", "-m", "true"], check=False).returncode != 0:
             raise harness.Skip("mount namespaces are not available")
         outcome = cluster.rejoin(server, "--rebuild", launcher=("unshare", "-m", "sh", "-c", script, server.directory))

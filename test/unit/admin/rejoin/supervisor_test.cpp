@@ -214,8 +214,9 @@ TEST_CASE("A primary is restarted on request only while failover is paused")
 
 TEST_CASE("A directory belongs to the last mount on its longest prefix")
 {
-    constexpr std::string_view table = "a /data xfs rw 0 0\nb / ext4 rw 0 0\nc /data/w\\040al xfs rw 0 0\n"
-                                       "d /data/w\\040al tmpfs rw 0 0\n";
+    constexpr std::string_view table =
+        "a /data xfs rw 0 0\nb / ext4 rw 0 0\nc /data/w\\040al xfs rw 0 0\n"
+        "d /data/w\\040al tmpfs rw 0 0\n";
     CHECK(mount_of(table, "/database") == "/ (ext4)");
     CHECK(mount_of(table, "/data") == "/data (xfs)");
     CHECK(mount_of(table, "/data/main") == "/data (xfs)");

@@ -61,7 +61,8 @@ TEST_CASE_METHOD(synchronous_world,
     CHECK(is_failover_paused(record().events) == record().is_paused);
 }
 
-TEST_CASE_METHOD(synchronous_world, "Maintenance: the restart of a crashed primary excludes a failover")
+TEST_CASE_METHOD(synchronous_world,
+                 "Maintenance: the restart of a crashed primary excludes a failover")
 {
     const auto may_restart = [this](int node) {
         ask(admin_request::kind::restart_primary, node);
