@@ -82,7 +82,17 @@ awaitable<bool> parameter_command::validate(server_session& primary, std::string
     const auto context = co_await primary.ask("SELECT context " + row);
     if (context.empty())
         throw parameter_error{fmt::format("unrecognized configuration parameter \"{}\"", name),
-                              "For a parameter of an extension, first preload its library."};
+                              "For a parameter of an extension, first preload its library, and run "
+                              "pgtorii restart-servers."};
+    const auto word = lower_case(value);
+    if (name == "wal_level" && word == "minimal")
+        throw parameter_error{"replication does not work with wal_level = minimal"};
+    if (name == "synchronous_commit" &&
+        site_.settings().synchronous_mode != config::sync_mode::off && word != "on" &&
+        !word.starts_with("remote_"))
+        throw parameter_error{
+            "synchronous_mode requires synchronous_commit = on, remote_write or remote_apply",
+            "Set it for the roles or transactions whose commits may be lost."};
     if (parameters::is_standby_limit(name)) {
         const auto number = ha::number_from<std::uint32_t>(value, 10);
         // PostgreSQL reads a leading zero as the mark of an octal number.
@@ -92,6 +102,16 @@ awaitable<bool> parameter_command::validate(server_session& primary, std::string
             fmt::format("SELECT {} BETWEEN min_val::int AND max_val::int {}", value, row));
         if (is_valid != "t")
             throw parameter_error{fmt::format("{} is outside the valid range for {}", value, name)};
+        constexpr int own_connection_count =
+            10;  // pgtorii's own, and those reserved for superusers
+        const auto needed =
+            site_.settings().num_init_children * site_.settings().max_pool + own_connection_count;
+        const auto is_too_low = co_await primary.ask(
+            fmt::format("SELECT {} < least({}, setting::int) {}", value, needed, row));
+        if (name == "max_connections" && is_too_low == "t")
+            throw parameter_error{
+                fmt::format("pgtorii may need {} connections to a server", needed),
+                "First lower num_init_children or max_pool."};
         // Each standby needs a WAL sender, and a base backup needs two.
         const auto sender_count_min = items(site_.servers(), "servers").size() + 1;
         if (name == "max_wal_senders" && *number < sender_count_min)
@@ -127,7 +147,10 @@ awaitable<> parameter_command::set(value_map values, bool tries_restart)
         throw parameter_error{
             "no standby with a supervisor can try a start with the new values",
             "If you are sure that the servers start with them, use --no-restart."};
-    if (needs_restart) site_.require_no_problems();
+    if (const auto problem = needs_restart ? site_.first_problem() : ""; !problem.empty())
+        throw parameter_error{"no standby is restarted for a trial while there is a problem: " +
+                                  problem,
+                              "Correct what \"pgtorii status\" shows, or use --no-restart."};
     server_restart trial{site_, standbys.empty() ? primary.id() : standbys.back()};
     // A primary gets a new limit only from pgtorii restart-servers.
     if (standbys.empty())
@@ -218,7 +241,7 @@ std::string parameters_text(const json::array& listed)
     std::string lines;
     bool needs_restart = false;
     for (const auto& entry : listed) {
-        lines += fmt::format("{} = '{}'\n", text(entry, "name"), text(entry, "value"));
+        lines += fmt::format("{} = {}\n", text(entry, "name"), text(entry, "value"));
         needs_restart = needs_restart || !items(entry, "needs_restart").empty();
         for (const auto& [key, words] : states) {
             std::vector<std::string> names;

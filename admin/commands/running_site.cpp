@@ -140,7 +140,6 @@ void running_site::tell(std::string_view line) const
     terminal_ << line << '\n' << std::flush;
 }
 
-/// Returns an empty string if there is none.
 std::string running_site::first_problem() const
 {
     const auto current = get("/api/problems");

@@ -33,6 +33,8 @@ public:
     json::value post(std::string_view path, const json::object& body = {}) const;
     /// Prints a line of progress.
     void tell(std::string_view line) const;
+    /// Returns an empty string if there is none.
+    std::string first_problem() const;
     void require_no_problems() const;
     /// Waits until the node serves, and no failover is waiting for it any more.
     void await_primary(int node) const;
@@ -42,7 +44,6 @@ public:
 
 private:
     json::value get(std::string_view path) const;
-    std::string first_problem() const;
 
     runtime::executor home_;
     std::filesystem::path config_file_;

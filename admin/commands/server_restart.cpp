@@ -63,9 +63,7 @@ awaitable<> server_restart::store_and_log_in(value_map values)
 awaitable<> server_restart::cover_pending(value_map recorded)
 {
     const auto state = co_await server_.read_state();
-    const auto running = co_await server_.ask_pairs(
-        "SELECT lower(name), setting FROM pg_settings WHERE pending_restart");
-    for (const auto& [name, value] : running) {
+    for (const auto& [name, value] : state.pending_restart) {
         if (!recorded.contains(name) || !state.stored.contains(name)) continue;
         undo_.try_emplace(name, value);
         tried_[name] = state.stored.at(name);

@@ -1,5 +1,7 @@
 #include "admin/parameters/parameter_sync.hpp"
 
+#include "admin/parameters/restart_request.hpp"
+
 #include <fmt/format.h>
 
 #include <utility>
@@ -34,7 +36,23 @@ runtime::awaitable<sync_result> parameter_sync::update(server_session& server)
     result.changes = changes_between(state.stored, wanted);
     co_await server.store(result.changes);
     if (!result.changes.empty()) co_await server.reload();
+    co_await provide_fallback(server);
     co_return result;
+}
+
+/// Leaves the running values for the supervisor, in case the next start fails. The limits are left
+/// out, because those of a standby must follow the primary's.
+runtime::awaitable<> parameter_sync::provide_fallback(server_session& server) const
+{
+    const auto state = co_await server.read_state();
+    change_map undo;
+    for (const auto& [name, value] : state.pending_restart) {
+        if (recorded_.contains(name) && !is_standby_limit(name)) undo[name] = value;
+    }
+    const auto has_file = co_await server.ask(
+        fmt::format("SELECT (pg_stat_file('{}', true)).size > 0", undo_file_name));
+    if (!undo.empty() || has_file == "t")
+        co_await server.write_file(undo_file_name, undo_query(undo));
 }
 
 }  // namespace pgtorii::admin::parameters

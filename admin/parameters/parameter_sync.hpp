@@ -24,6 +24,8 @@ public:
     const server_state& primary() const { return primary_; }
 
 private:
+    runtime::awaitable<> provide_fallback(server_session& server) const;
+
     value_map recorded_;
     server_state primary_;
     /// All WAL from here on was written under the primary's present limits.

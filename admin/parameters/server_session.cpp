@@ -86,9 +86,8 @@ awaitable<server_state> server_session::read_state()
     auto maxima = co_await ask_pairs("SELECT name, setting FROM pg_settings WHERE name ~ '^max_'");
     for (const auto* const name : standby_limits) state.running[name] = maxima[name];
     state.stored = co_await ask_pairs(stored_query);
-    const auto pending =
-        co_await ask_pairs("SELECT lower(name) FROM pg_settings WHERE pending_restart");
-    for (const auto& each : pending) state.pending_restart.insert(each.first);
+    state.pending_restart =
+        co_await ask_pairs("SELECT lower(name), setting FROM pg_settings WHERE pending_restart");
     co_return state;
 }
 

@@ -4,7 +4,6 @@
 #include "ha/client/sql_connection_io.hpp"
 
 #include <memory>
-#include <set>
 #include <stdexcept>
 #include <string>
 
@@ -23,10 +22,10 @@ struct server_state {
     std::string system_identifier;
     std::string start_time;
     bool is_standby = false;
-    std::uint64_t lsn = 0;  ///< Flushed on a primary, replayed on a standby.
-    value_map running;      ///< Only the standby limits.
-    value_map stored;       ///< The contents of postgresql.auto.conf.
-    std::set<std::string> pending_restart;
+    std::uint64_t lsn = 0;      ///< Flushed on a primary, replayed on a standby.
+    value_map running;          ///< Only the standby limits.
+    value_map stored;           ///< The contents of postgresql.auto.conf.
+    value_map pending_restart;  ///< The running values that a restart would change.
 };
 
 /// A session of sr_check_user that reads and changes the parameters of one server. All functions

@@ -148,8 +148,6 @@ server_condition systemd_host::observe_server()
     if (!unit.has_failed && !unit.is_owed_a_start) return stopped;
     if (!has_directory) return observe_without_data();
     if (lacks_mount(directory_)) return missing;
-    // A trial value can be so wrong that no program reads the configuration.
-    if (unit.is_owed_a_start) undo_trial(directory_);
     const local_server server{opts_, local_server::access::read};
     port_ = server.setting("port");
     if (unit.is_owed_a_start || server.interrupted_run() || !server.was_shut_down() ||
@@ -234,7 +232,15 @@ void systemd_host::stop()
 
 void systemd_host::start()
 {
-    unit_.start();
+    try {
+        unit_.start();
+    } catch (const failure& error) {
+        if (directory_.empty() || !undo_trial(directory_)) throw;
+        report_error(error, log_);
+        log_ << "pgtorii supervisor: starting the server with its previous parameters\n"
+             << std::flush;
+        unit_.start();
+    }
     if (!directory_.empty()) fs::remove(directory_ / parameters::undo_file_name);
 }
 
@@ -247,15 +253,7 @@ void systemd_host::restart()
 {
     fs::remove(directory_ / parameters::restart_file_name);
     stop();
-    try {
-        start();
-    } catch (const failure& error) {
-        if (!undo_trial(directory_)) throw;
-        report_error(error, log_);
-        log_ << "pgtorii supervisor: starting the server with its previous parameters\n"
-             << std::flush;
-        start();
-    }
+    start();
 }
 
 void systemd_host::announce(const problems::supervisor_activity& activity)

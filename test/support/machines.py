@@ -131,12 +131,13 @@ class Machine:
         return ["nsenter", "--all", f"--target={harness.descendants_of(self._process.pid)[0]}", "env", "-i",
                 "--chdir=/root", PATH, "HOME=/root", "LANG=C.UTF-8", "bash", "-ec"]
 
-    def call(self, script: str, stdin: str = "") -> subprocess.CompletedProcess:
+    def call(self, script: str, stdin: str = "",
+             seconds: float = 2 * harness.WAIT_LIMIT) -> subprocess.CompletedProcess:
         """Runs a shell script on the machine. The result's stdout includes standard error."""
         return subprocess.run([*self.shell, script], input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True, timeout=2 * harness.WAIT_LIMIT, start_new_session=True, check=False)
+                              text=True, timeout=seconds, start_new_session=True, check=False)
 
-    def run(self, script: str, stdin: str = "") -> str:
-        done = self.call(script, stdin)
+    def run(self, script: str, stdin: str = "", seconds: float = 2 * harness.WAIT_LIMIT) -> str:
+        done = self.call(script, stdin, seconds)
         assert done.returncode == 0, f"{self.name}: {script}: {done.stdout}"
         return done.stdout

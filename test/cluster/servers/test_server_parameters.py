@@ -7,6 +7,8 @@ import rejoining
 from gate import Gate
 from test_rejoin import Cluster
 
+LIMIT = "max_locks_per_transaction"
+
 
 def prepared() -> Cluster:
     cluster = Cluster(standbys=2)
@@ -52,6 +54,7 @@ def test_every_server_gets_a_value_and_keeps_it():
                 (["enable_sort=off", "work_mem=much"], 1, "invalid value"), (["wal_segment_size=1"], 1, "cannot be"),
                 (["session_preload_libraries=absent"], 1, "no session can start"),
                 (["max_connections=0100"], 1, "decimal"), (["max_connections=0"], 1, "valid range"),
+                (["max_connections=8"], 1, "may need"), (["--no-restart", "wal_level=Minimal"], 1, "replication"),
                 (["max_wal_senders=2"], 1, "at least 4"), (["shared_buffers=20MB"], 1, "--no-restart")):
             assert cause in set_parameter(cluster, *words, status=status), words
         assert [(each.directory / "postgresql.auto.conf").read_text() for each in cluster.servers] == before
@@ -62,23 +65,23 @@ def test_every_server_gets_a_value_and_keeps_it():
 def test_no_standby_gets_a_lower_limit_than_its_wal_needs():
     with prepared() as cluster:
         primary, absent, late = cluster.servers
-        first = int(primary.one("SHOW max_connections"))
+        first = int(primary.one(f"SHOW {LIMIT}"))
         absent.stop()
         harness.wait_until(lambda: not cluster.up_and_primary(absent)[0], "the standby is down")
-        assert "needs a restart of" in set_parameter(cluster, "--no-restart", f"max_connections={first + 5}")
-        assert [stored(each, "max_connections") for each in (primary, late)] == [str(first), str(first + 5)]
-        assert f"max_connections = '{first + 5}'" in cluster.rejoin(absent).text
+        assert "needs a restart of" in set_parameter(cluster, "--no-restart", f"{LIMIT}={first + 5}")
+        assert [stored(each, LIMIT) for each in (primary, late)] == [str(first), str(first + 5)]
+        assert f"{LIMIT} = '{first + 5}'" in cluster.rejoin(absent).text
         cluster.start_standby(absent, primary)
-        assert absent.one("SHOW max_connections") == str(first + 5)
-        set_parameter(cluster, f"max_connections={first - 5}")
-        assert all(int(stored(each, "max_connections")) >= first for each in cluster.servers)
+        assert absent.one(f"SHOW {LIMIT}") == str(first + 5)
+        set_parameter(cluster, f"{LIMIT}={first - 5}")
+        assert all(int(stored(each, LIMIT)) >= first for each in cluster.servers)
         late.run("SELECT pg_wal_replay_pause()")
         cluster.gate.stop()
         primary.stop()
-        primary.configure(max_connections=first - 5)
+        primary.configure(**{LIMIT: first - 5})
         primary.start()
         cluster.gate.start()
-        harness.wait_until(lambda: stored(absent, "max_connections") == str(first - 5), "the limit is lowered")
-        assert stored(late, "max_connections") == str(first)
+        harness.wait_until(lambda: stored(absent, LIMIT) == str(first - 5), "the limit is lowered")
+        assert stored(late, LIMIT) == str(first)
         late.run("SELECT pg_wal_replay_resume()")
-        harness.wait_until(lambda: stored(late, "max_connections") == str(first - 5), "it is lowered after the replay")
+        harness.wait_until(lambda: stored(late, LIMIT) == str(first - 5), "it is lowered after the replay")

@@ -18,16 +18,18 @@ def values_of(site: Site, expression: str) -> list[str]:
 
 def test_max_connections_is_raised_and_lowered(cluster):
     admin, first = cluster.nodes[2], cluster.primary
+    admin.run("pgtorii set-parameter --no-restart shared_buffers=48MB")
     with cluster.measuring_connect_gaps() as gaps, cluster.under_load():
-        shown = admin.run(manual_block("pgtorii set-parameter max_connections"))
+        shown = admin.run(manual_block("pgtorii set-parameter max_connections"), seconds=TEST_LIMIT)
         assert "needs a restart of" in shown, shown
     print(f"longest wait for a write while raising: {max(gaps):.1f} s")
     assert values_of(cluster, "current_setting('max_connections')") == ["200"] * 3
+    assert values_of(cluster, "current_setting('shared_buffers')") == ["48MB"] * 3
     second = cluster.primary
     assert second is not first
     cluster.wait_until_healthy()
     with cluster.measuring_connect_gaps() as gaps, cluster.under_load():
-        admin.run("pgtorii set-parameter max_connections=120 && pgtorii restart-servers")
+        admin.run("pgtorii set-parameter max_connections=120 && pgtorii restart-servers", seconds=TEST_LIMIT)
     print(f"longest wait for a write while lowering: {max(gaps):.1f} s")
     assert values_of(cluster, "current_setting('max_connections')") == ["120"] * 3
     assert cluster.primary is second
@@ -44,16 +46,19 @@ def test_a_value_with_which_no_server_starts_is_undone(cluster):
         assert values_of(cluster, "count(*) FROM pg_file_settings WHERE setting = 'absent'") == ["0"] * 3
         assert "absent" not in admin.run("pgtorii set-parameter")
         cluster.wait_until_healthy()
-        failed = admin.call("pgtorii set-parameter --no-restart shared_preload_libraries=absent"
-                            " && pgtorii restart-servers")
+        assert "synchronous_mode requires" in admin.call("pgtorii set-parameter synchronous_commit=local").stdout
+        admin.run(f"pgtorii set-parameter --no-restart max_connections={int(running[0]) - 5}"
+                  " shared_preload_libraries=absent")
+        failed = admin.call("pgtorii restart-servers")
         assert failed.returncode == 1 and "did not start with the new value" in failed.stdout, failed
-        admin.run("pgtorii set-parameter --no-restart shared_preload_libraries=")
+        assert cluster.primary is primary
+        crashed = next(each for each in cluster.nodes if each is not primary)
+        mark = crashed.log.mark()
+        crashed.run(f"systemctl kill --signal=KILL {cluster.unit}")
+        crashed.log.wait_for("with its previous parameters", mark)
         cluster.wait_until_healthy()
-        failed = admin.call("pgtorii set-parameter max_connections=2 && pgtorii restart-servers")
-        assert failed.returncode == 1 and "did not start with the new value" in failed.stdout, failed
-    assert values_of(cluster, "current_setting('max_connections')") == running and cluster.primary is primary
-    admin.run(f"pgtorii set-parameter max_connections={running[0]}")
-    cluster.wait_until_healthy()
+    assert values_of(cluster, "current_setting('max_connections')") == running
+    admin.run(f"pgtorii set-parameter --no-restart max_connections={running[0]} shared_preload_libraries=")
 
 
 def test_a_lost_host_is_replaced(cluster):
