@@ -67,6 +67,63 @@ value_map parse_assignments(std::span<const std::string> operands, bool has_valu
     return values;
 }
 
+void parameter_command::require_safe_word(const std::string& name, const std::string& word) const
+{
+    if (name == "wal_level" && word == "minimal")
+        throw parameter_error{"replication does not work with wal_level = minimal"};
+    if ((name == "full_page_writes" || name == "wal_log_hints") && word != "on")
+        throw parameter_error{fmt::format("pg_rewind requires {} = on", name)};
+    if (name == "synchronous_commit" &&
+        site_.settings().synchronous_mode != config::sync_mode::off && word != "on" &&
+        !word.starts_with("remote_"))
+        throw parameter_error{
+            "synchronous_mode requires synchronous_commit = on, remote_write or remote_apply",
+            "Set it for the roles or transactions whose commits may be lost."};
+}
+
+awaitable<> parameter_command::require_safe_number(server_session& primary, std::string name,
+                                                   std::string value) const
+{
+    const auto number = ha::number_from<std::uint32_t>(value, 10);
+    // PostgreSQL reads a leading zero as the mark of an octal number.
+    if (!number || std::to_string(*number) != value)
+        throw parameter_error{fmt::format("the value of {} must be a decimal number", name)};
+    const auto is_valid = co_await primary.ask(fmt::format(
+        "SELECT {} BETWEEN min_val::int AND max_val::int FROM pg_settings WHERE name = {}", value,
+        quote_literal(name)));
+    if (is_valid != "t")
+        throw parameter_error{fmt::format("{} is outside the valid range for {}", value, name)};
+    // Each standby needs one of each, and a base backup needs two.
+    const auto count_min = items(site_.servers(), "servers").size() + 1;
+    if ((name == "max_wal_senders" || name == "max_replication_slots") && *number < count_min)
+        throw parameter_error{fmt::format("{} must be at least {}", name, count_min)};
+}
+
+/// Refuses a change that leaves too few connections for the pools, unless it leaves no fewer.
+awaitable<> parameter_command::require_connections(server_session& primary, value_map values) const
+{
+    constexpr int own_connection_count = 7;
+    const auto usable = [](const value_map& settings) {
+        const auto number = [&](const char* name) {
+            return static_cast<std::int64_t>(limit_of(settings, name));
+        };
+        return number("max_connections") - number("superuser_reserved_connections") -
+               number("reserved_connections");
+    };
+    auto before = co_await primary.ask_pairs(parameters::recorded_query);
+    before.insert_range(co_await primary.ask_pairs(
+        "SELECT name, setting FROM pg_settings WHERE name ~ '_connections$'"));
+    values.insert_range(before);
+    const std::int64_t needed =
+        std::int64_t{site_.settings().num_init_children} * site_.settings().max_pool +
+        own_connection_count;
+    if (usable(values) < std::min(needed, usable(before)))
+        throw parameter_error{
+            fmt::format("pgtorii may need {} connections to a server, but only {} would remain",
+                        needed, usable(values)),
+            "First lower num_init_children or max_pool."};
+}
+
 /// Returns true if only a start of a server shows whether the value works.
 awaitable<bool> parameter_command::validate(server_session& primary, std::string name,
                                             std::string value) const
@@ -84,40 +141,10 @@ awaitable<bool> parameter_command::validate(server_session& primary, std::string
         throw parameter_error{fmt::format("unrecognized configuration parameter \"{}\"", name),
                               "For a parameter of an extension, first preload its library, and run "
                               "pgtorii restart-servers."};
-    const auto word = lower_case(value);
-    if (name == "wal_level" && word == "minimal")
-        throw parameter_error{"replication does not work with wal_level = minimal"};
-    if (name == "synchronous_commit" &&
-        site_.settings().synchronous_mode != config::sync_mode::off && word != "on" &&
-        !word.starts_with("remote_"))
-        throw parameter_error{
-            "synchronous_mode requires synchronous_commit = on, remote_write or remote_apply",
-            "Set it for the roles or transactions whose commits may be lost."};
-    if (parameters::is_standby_limit(name)) {
-        const auto number = ha::number_from<std::uint32_t>(value, 10);
-        // PostgreSQL reads a leading zero as the mark of an octal number.
-        if (!number || std::to_string(*number) != value)
-            throw parameter_error{fmt::format("the value of {} must be a decimal number", name)};
-        const auto is_valid = co_await primary.ask(
-            fmt::format("SELECT {} BETWEEN min_val::int AND max_val::int {}", value, row));
-        if (is_valid != "t")
-            throw parameter_error{fmt::format("{} is outside the valid range for {}", value, name)};
-        constexpr int own_connection_count =
-            10;  // pgtorii's own, and those reserved for superusers
-        const auto needed =
-            site_.settings().num_init_children * site_.settings().max_pool + own_connection_count;
-        const auto is_too_low = co_await primary.ask(
-            fmt::format("SELECT {} < least({}, setting::int) {}", value, needed, row));
-        if (name == "max_connections" && is_too_low == "t")
-            throw parameter_error{
-                fmt::format("pgtorii may need {} connections to a server", needed),
-                "First lower num_init_children or max_pool."};
-        // Each standby needs a WAL sender, and a base backup needs two.
-        const auto sender_count_min = items(site_.servers(), "servers").size() + 1;
-        if (name == "max_wal_senders" && *number < sender_count_min)
-            throw parameter_error{
-                fmt::format("max_wal_senders must be at least {}", sender_count_min)};
-    }
+    require_safe_word(name, lower_case(value));
+    if (parameters::is_standby_limit(name) || name == "max_replication_slots" ||
+        name.ends_with("reserved_connections"))
+        co_await require_safe_number(primary, name, value);
     // A reload ignores invalid TLS settings, with which no server starts.
     co_return context == "postmaster" || name.starts_with("ssl");
 }
@@ -142,6 +169,7 @@ awaitable<> parameter_command::set(value_map values, bool tries_restart)
         const bool is_new = !recorded.contains(name) || recorded.at(name) != value;
         needs_restart = needs_restart || (affects_start && is_new && tries_restart);
     }
+    co_await require_connections(primary, values);
     const auto standbys = site_.standbys();
     if (needs_restart && (standbys.empty() || !site_.has_supervisors()))
         throw parameter_error{

@@ -24,6 +24,11 @@ public:
     runtime::awaitable<json::array> list();
 
 private:
+    void require_safe_word(const std::string& name, const std::string& word) const;
+    runtime::awaitable<> require_safe_number(parameters::server_session& primary, std::string name,
+                                             std::string value) const;
+    runtime::awaitable<> require_connections(parameters::server_session& primary,
+                                             parameters::value_map values) const;
     runtime::awaitable<bool> validate(parameters::server_session& primary, std::string name,
                                       std::string value) const;
     runtime::awaitable<> distribute(parameters::server_session& primary) const;

@@ -48,6 +48,7 @@ def test_every_server_gets_a_value_and_keeps_it():
         assert not any(each["not_set"] for each in listed)
         assert primary.one("SHOW work_mem") == "9MB"
         before = [(each.directory / "postgresql.auto.conf").read_text() for each in cluster.servers]
+        most = int(primary.one("SHOW max_connections")) - 1
         for words, status, cause in (
                 (["port=1"], 1, "belongs to one server"), (["synchronous_standby_names=*"], 1, "set by pgtorii"),
                 (["no_such=1"], 1, "unrecognized"), (["work_mem"], 2, "PARAMETER=VALUE"), (["a;b=1"], 2, "expected"),
@@ -55,6 +56,8 @@ def test_every_server_gets_a_value_and_keeps_it():
                 (["session_preload_libraries=absent"], 1, "no session can start"),
                 (["max_connections=0100"], 1, "decimal"), (["max_connections=0"], 1, "valid range"),
                 (["max_connections=8"], 1, "may need"), (["--no-restart", "wal_level=Minimal"], 1, "replication"),
+                ([f"superuser_reserved_connections={most}"], 1, "may need"),
+                (["full_page_writes=off"], 1, "pg_rewind"),
                 (["max_wal_senders=2"], 1, "at least 4"), (["shared_buffers=20MB"], 1, "--no-restart")):
             assert cause in set_parameter(cluster, *words, status=status), words
         assert [(each.directory / "postgresql.auto.conf").read_text() for each in cluster.servers] == before
