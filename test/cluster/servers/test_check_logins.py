@@ -1,6 +1,8 @@
 """The periodic checks share the login of the health check, and still notice what only a login shows."""
 
+import contextlib
 import re
+from pathlib import Path
 
 import harness
 import web
@@ -182,11 +184,23 @@ def test_the_replication_check_follows_its_address_to_another_server():
                 assert count_probes(old, marks[0]) <= 3
 
 
+def stalled_when_idle(pid: int) -> contextlib.ExitStack:
+    """A backend that is stopped within a statement can hold a lock that every login needs."""
+    def stall() -> contextlib.ExitStack | None:
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(harness.stalled(pid))
+            harness.wait_until(lambda: harness.state_of(pid) == "T", "the backend has stopped")
+            title = Path(f"/proc/{pid}/cmdline").read_text().rstrip("\0 ")
+            return stack.pop_all() if title.endswith(" idle") else None
+
+    return harness.wait_until(stall, "the backend is stopped between statements")
+
+
 def test_a_hung_connection_of_the_replication_check_is_replaced_without_a_failure(cluster):
     server = cluster.primary
     for users in (TWO_USERS, ONE_USER):
         with AdminGate(cluster, auto_promote=None, **users) as gate:
-            with harness.stalled(until_probed_in_one_backend(server)):
+            with stalled_when_idle(until_probed_in_one_backend(server)):
                 gate.until_probed(server)
             assert not re.search("is down|failed|could not", gate.log.since()), gate.log.since()
 
