@@ -1,5 +1,6 @@
 """pgtorii rejoin --rebuild: a data directory without usable data becomes a copy of the primary."""
 
+import os
 import shutil
 import subprocess
 
@@ -37,6 +38,8 @@ def assert_rebuilds(cluster: Cluster, *options: str) -> None:
 
 def prepared() -> Cluster:
     cluster = Cluster()
+    # An empty directory has no postmaster.opts that would name the programs.
+    os.environ["PATH"] = f"{cluster.programs}:{os.environ['PATH']}"
     cluster.old.set("work_mem", "7MB")
     cluster.old.run("ALTER SYSTEM SET cluster_name = 'of the primary'")
     cluster.new.stop()
