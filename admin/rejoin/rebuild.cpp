@@ -123,7 +123,17 @@ bool rebuild::needs_copy(const primary_facts& primary) const
 {
     const auto& directory = server_.directory;
     const auto bin = find_programs(opts_, {}, primary.major);
-    if (fs::exists(server_.unfinished_copy_mark())) return true;
+    if (const auto mark = server_.unfinished_copy_mark(); fs::exists(mark)) {
+        // A person may have completed the copy, and used the server.
+        const auto last_start = directory / "postmaster.opts";
+        if (!opts_.discards_data && fs::exists(last_start) &&
+            fs::last_write_time(last_start) > fs::last_write_time(mark))
+            throw refusal{
+                "the server has run since --copy-command failed",
+                fmt::format("To keep its data, remove \"{}\". Otherwise use --discard-data.",
+                            mark.c_str())};
+        return true;
+    }
     if (server_.is_empty()) {
         if (!opts_.discards_data) server_.storage().require_unused_targets();
         return true;

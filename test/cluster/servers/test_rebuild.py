@@ -82,6 +82,9 @@ def test_an_interrupted_copy_cannot_start_and_is_resumed():
         failed = cluster.rejoin(server, "--rebuild", "--discard-data", f"--copy-command={backup} && {restore}; false")
         assert failed.status == 3, failed.text
         cluster.assert_untouched(server, 3, "has not finished", "--allow-basebackup")
+        started = write_private(server.directory / "postmaster.opts", "")  # as after a repair and a start by hand
+        cluster.assert_untouched(server, 3, "has run since", "--rebuild")
+        started.unlink()
         assert_rebuilds(cluster, f"--copy-command={restore}")
         assert "cluster_name = 'own'" in (server.directory / "postgresql.auto.conf").read_text()
 
